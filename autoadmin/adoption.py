@@ -12,8 +12,6 @@ Invariants:
   of the cluster's plans, and the status asks for an order.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Collection, Iterator

@@ -4,8 +4,6 @@ Auto-admin's leader runs one sender for each connected storage node and router. 
 version), called `at`. `Control.difference` encodes the delta since a version, or the whole catalog if it has no delta.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 from trizone.autoadmin.executor import Control

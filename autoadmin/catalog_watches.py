@@ -5,8 +5,6 @@ which says how new its software is. `Levels` uses that to refuse outdated router
 enable new features. `ForeignPeers` refuses the routers of other clusters.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from functools import partial

@@ -1,7 +1,5 @@
 """Collects the expiring certificates of routers and replicators, which the status does not ask itself. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -4,8 +4,6 @@ The *ledger* is an internal table that records the outcome of each transaction t
 can create tables, and transactions should not depend on it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from typing import Final

@@ -4,8 +4,6 @@ Auto-admin's leader calls `observe` periodically with its *view*, which has a `N
 node. In that, `since` is when its connection began, and `leads` has the partitions that it leads.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Collection, Iterator, Mapping
 from typing import Final

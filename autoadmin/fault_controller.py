@@ -10,8 +10,6 @@ Processes use the auto-admin member with the lowest address. One counter for all
 exact. Faults live in memory only, so they need no quorum or disk space, and they end with this process.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import OrderedDict, deque
@@ -19,7 +17,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from contextlib import closing, suppress
 from dataclasses import dataclass
 from itertools import count
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
@@ -57,7 +55,7 @@ CONNECT_TIMEOUT_S: Final = 2.0
 ACKNOWLEDGE_TIMEOUT_S: Final = 10.0
 NODE_START_TIMEOUT_S: Final = 30.0
 
-Supervise: TypeAlias = Callable[[StoppedNodes], Awaitable[None]]
+type Supervise = Callable[[StoppedNodes], Awaitable[None]]
 """Stops these nodes and starts all others. Raises FaultError."""
 
 _log = logging.getLogger(__name__)

@@ -1,7 +1,5 @@
 """Recognises peers that belong to another cluster."""
 
-from __future__ import annotations
-
 import logging
 
 LOGGED_MAX = 1_000

@@ -1,7 +1,5 @@
 """Auto-admin's part in telling its cluster and its members from their copies (`trizone/cluster/identity/`)."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from typing import Final

@@ -7,8 +7,6 @@ executor.py filters every plan through `due`. The planner repeats an activation 
 back returns with the next plan. An index is identified by the id of the table that holds its rows.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 from dataclasses import replace

@@ -4,8 +4,6 @@ fault_controller.py uses it for injected faults. Each request is one line of JSO
 that should now be `killed` or `frozen`. Its field `killable` only asks whether those nodes could be killed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

@@ -7,8 +7,6 @@ members are among its *attesters* (`trizone/replication/roll_call.py`). On the w
 A node or member that fails uses the same call to say why it stops, for `trizone status`.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from trizone.autoadmin.consensus.member import AdminMember

@@ -8,8 +8,6 @@ newer than auto-admin's shows that auto-admin has lost its state, and `adoption`
 nodes. The `attester` remembers how often each node has flushed, so that the node can detect lost writes after a start.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from contextlib import suppress

@@ -4,8 +4,6 @@ A task (`Make`) is a function from the current catalog to a change, or to None i
 assembles the tasks and starts the loop on every member; `Control` commits the changes.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from functools import partial

@@ -9,11 +9,8 @@ These changes stay in their region. Each region of a global table measures its o
 replicated writes, and an automatic change must never overwrite a user's concurrent change in another region.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from math import ceil
-from typing import TypeAlias
 
 from msgspec.structs import replace
 
@@ -34,9 +31,9 @@ ACTIVITIES_KEPT = 20
 MANUAL_CHANGE_S = 60 * SCALE_IN_MINUTES
 """How long units that a user set outside the bounds stay. AWS's alarms need three periods of five minutes."""
 
-Units: TypeAlias = tuple[float, float]
+type Units = tuple[float, float]
 """Read and write units a second."""
-Minutes: TypeAlias = Callable[[int], Sequence[Units]]
+type Minutes = Callable[[int], Sequence[Units]]
 """The consumption of a table id in each finished minute, oldest first."""
 
 

@@ -7,8 +7,6 @@ forms the group, and `Control` holds the catalog and commits its changes. `Adopt
 storage nodes. *Sessions* and *watches* are the streams on which nodes and routers receive the catalog.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

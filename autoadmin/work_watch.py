@@ -4,8 +4,6 @@ The forecasts are kept in memory, by the leader's steady clock. So they also not
 new leader has its own after a few steps.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 

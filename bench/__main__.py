@@ -5,8 +5,6 @@ measures one that runs: --url URL --pids 1,2,3. Client and cluster share the mac
 "busiest" is the CPU of the process that takes most of it, which is what limits a cluster whose cores are free.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import uuid

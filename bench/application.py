@@ -3,8 +3,6 @@
 Test runs that are timed import this module, so it imports nothing of the harness.
 """
 
-from __future__ import annotations
-
 import time
 import uuid
 from collections.abc import Sequence

@@ -3,8 +3,6 @@
 python -m bench.archive [--tables N] [--recovering N] [--seconds N] [--source FOLDER] [--data DIR]
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

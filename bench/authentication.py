@@ -3,8 +3,6 @@
 python -m bench.authentication [--seconds 2]
 """
 
-from __future__ import annotations
-
 import argparse
 import time
 from collections.abc import Callable

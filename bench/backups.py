@@ -3,8 +3,6 @@
 python -m bench.backups [--seconds N]
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Further workloads for comparing servers: counters, mixes, batches, transactions, indexes and nested items."""
 
-from __future__ import annotations
-
 import random
 import sys
 from collections.abc import Callable, Collection, Iterator, Mapping

@@ -3,8 +3,6 @@
 python -m bench.console [--tables 500 --items 1000000]
 """
 
-from __future__ import annotations
-
 import argparse
 import statistics
 import time

@@ -3,8 +3,6 @@
 python -m bench.daily_backups [--megabytes N] [--source FOLDER]
 """
 
-from __future__ import annotations
-
 import argparse
 import random
 import time

@@ -1,7 +1,5 @@
 """Time until every partition of many tables has a leader again: python -m bench.elections --help"""
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

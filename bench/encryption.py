@@ -3,8 +3,6 @@
 A plain and an encrypted cluster of this checkout take the same load in turns, as in `bench.pairs`.
 """
 
-from __future__ import annotations
-
 import argparse
 import shlex
 import tempfile

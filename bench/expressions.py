@@ -1,7 +1,5 @@
 """The cost of expressions and legacy parameters, compared with plain calls."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 

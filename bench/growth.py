@@ -1,7 +1,5 @@
 """Measures a large table: reads and writes against a small table, and a scan concurrent with reads."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import random

@@ -1,7 +1,5 @@
 """Time until splits have spread 90 % of the writes, on 20 keys of one partition: python -m bench.heat --help"""
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import sys

@@ -4,8 +4,6 @@ Some writes are probes, which are polled at the destination. The lag runs from a
 visible.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

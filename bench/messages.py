@@ -3,8 +3,6 @@
 Compare versions of grpcio with it, each in an environment of its own (docs/developing/decisions/0018-grpc-version.md).
 """
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

@@ -5,8 +5,6 @@ one more client reads an item of another table. Exits with 1 if a target is miss
 kind's peak with that of another commit instead, at the few connections that an older one survives.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

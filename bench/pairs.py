@@ -4,8 +4,6 @@ Both clusters take the same load in turns. The result is the median of the ratio
 interval. The order alternates and the clusters restart after a few pairs, so drift and memory layout affect both alike.
 """
 
-from __future__ import annotations
-
 import argparse
 import math
 import random

@@ -6,8 +6,6 @@ mock, `rates` are requests a second, `etcd` compares puts and gets with three me
 deployed. etcd runs in the same two ways.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import tempfile

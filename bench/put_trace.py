@@ -3,8 +3,6 @@
 It starts a cluster whose processes record the time at each step, sends puts, and prints the one of median latency.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import pkgutil

@@ -1,7 +1,5 @@
 """What a sick node costs clients, beside a killed one: python -m bench.sick_nodes --help"""
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import math

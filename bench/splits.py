@@ -1,7 +1,5 @@
 """Splits on real processes: python -m bench.splits {pauses,size,memory}. Exits with 1 if a limit is missed."""
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

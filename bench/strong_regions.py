@@ -3,8 +3,6 @@
 Exits with 1 if a request fails, or a median exceeds two round trips plus 25 ms.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import sys

@@ -1,7 +1,5 @@
 """Transactions of two items: in one partition, in two, and on contended items."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 

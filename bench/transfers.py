@@ -3,8 +3,6 @@
 python -m bench.transfers [--items N]
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import random

@@ -1,7 +1,5 @@
 """Delay, rate, idle cost and isolation of triggers: python -m bench.triggers --help"""
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

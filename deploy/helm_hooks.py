@@ -7,8 +7,6 @@ helm_hooks.py restart NAME            after an upgrade: replace the outdated pod
 NAME is the cluster's. With CHART_OWNER, which is RELEASE or RELEASE/ALIAS, `check` also refuses to change that name.
 """
 
-from __future__ import annotations
-
 import http.client
 import json
 import os

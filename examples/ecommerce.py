@@ -11,8 +11,6 @@ Prints each step and checks every response. Exits with code 1 at the first wrong
     POST#001#2    VIEWS                    one of four parts of a counter that many write at once
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import uuid

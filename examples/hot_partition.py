@@ -5,8 +5,6 @@
 It starts its own cluster. A partition accepts 25 write units a second instead of 1,000, so a light load is enough.
 """
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from typing import Any

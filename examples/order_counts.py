@@ -7,8 +7,6 @@ A counter must not simply be increased, because delivery is at least once. Each 
 transaction with a mark that says so. Marks expire after two days, when the stream no longer has their records.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from contextlib import suppress

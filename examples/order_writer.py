@@ -5,8 +5,6 @@
 With --naive, it counts with a plain update and leaves all retries to the SDK, which several scenarios expose.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import time

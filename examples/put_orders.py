@@ -3,8 +3,6 @@
 python examples/put_orders.py 1000
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import uuid

@@ -10,8 +10,6 @@ StreamReader keeps the rules of the Kinesis Client Library: shards are found by 
 when its parent is finished, and a checkpoint is the sequence number of the last record that is in the aggregate.
 """
 
-from __future__ import annotations
-
 import argparse
 import random
 import sys

@@ -8,8 +8,6 @@ briefly shows its own write; then the last writer wins in both. A put or delete 
 replaces it. Any other result gives exit code 1. The table is deleted at the end.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

@@ -1,7 +1,5 @@
 """The router process: reads settings and wires up the real clock, randomness and network."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -1,7 +1,5 @@
 """The Prometheus collector of a router."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric

@@ -1,7 +1,5 @@
 """Limits the rate of control-plane calls while the cluster's throttling is on."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

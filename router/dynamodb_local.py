@@ -1,7 +1,5 @@
 """What a router does in the container image, or with `root_status = 400`, for clients that expect DynamoDB Local."""
 
-from __future__ import annotations
-
 import logging
 
 from trizone.api.http.landing_page import is_browser

@@ -1,9 +1,7 @@
 """Recognises the requests whose keys can travel in groups, and remembers their forms (`core/forms.py`)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any, Final, TypeAlias
+from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 import orjson
@@ -35,7 +33,7 @@ class KnownForm(msgspec.Struct, eq=False):
     turn: int
 
 
-KeyedRequest: TypeAlias = "tuple[KnownForm, Sequence[WantedRow], Principal | None]"
+type KeyedRequest = tuple[KnownForm, Sequence[WantedRow], Principal | None]
 """A request's form, its rows, and its sender if there is a guard."""
 
 

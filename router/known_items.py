@@ -1,7 +1,5 @@
 """Lets a request that leaves its groups (grouped_gets.py) keep the items that they have read and paid for."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from trizone.cluster.catalog.topology import Topology

@@ -1,7 +1,5 @@
 """A router's request metrics for Prometheus."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """Answers requests for the AWS services that Trizone does not have, as when AWS_ENDPOINT_URL sends them all here."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Container
 from typing import Any, Final

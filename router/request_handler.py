@@ -7,8 +7,6 @@ The *history* keeps slow and failed requests. The *feeds* list all requests and 
 tool polls them (`watched`). A *trail* is the executor's record of a request's attempts at storage nodes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Mapping

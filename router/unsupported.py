@@ -1,7 +1,5 @@
 """Operations that clients ask for and Trizone does not have."""
 
-from __future__ import annotations
-
 import logging
 import re
 from typing import Final

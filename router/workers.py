@@ -1,7 +1,5 @@
 """The kinds of jobs that routers run."""
 
-from __future__ import annotations
-
 from trizone.cluster.archive.records import RESTORE
 from trizone.cluster.runtime.imports import LazyMapping
 from trizone.router.jobs.run import Worker

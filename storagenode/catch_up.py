@@ -4,8 +4,6 @@ The status server answers `/readyz?synced` from `waiting_for`. A *place* is the 
 replica, and a partition's `wanted_voters` are its replicas after any pending move.
 """
 
-from __future__ import annotations
-
 from trizone.cluster.catalog.namesakes import namesakes_of
 from trizone.cluster.catalog.topology import MembershipChange, NodePlace, Partition, PartitionState
 from trizone.cluster.wire.common_pb2 import Refusal

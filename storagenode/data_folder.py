@@ -4,8 +4,6 @@ Two processes on one folder would write into each other's log, so it is locked. 
 volume take the first numbered folder in it that is free (the setting `data_slots`), and add its number to their name.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 from dataclasses import dataclass

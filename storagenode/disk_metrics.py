@@ -1,7 +1,5 @@
 """Prometheus metrics of where a node's bytes are. They have no series while the node has no measurement."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from heapq import nlargest
 from typing import Final

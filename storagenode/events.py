@@ -10,8 +10,6 @@ A `HostedReplica` calls these methods, so that it need not know the higher layer
 An *epoch* is a Raft term.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 from trizone.replication.effects import FIRST_EPOCH

@@ -4,8 +4,6 @@ Users inject faults to test their applications (docs/using/faults.md). Auto-admi
 agent in each process, and a storage node's agent passes them to `NodeFaults.apply`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Callable

@@ -5,8 +5,6 @@ link is *broken* if one process cannot reach a node; another node may then *rela
 `impairment_metrics` on each scrape.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric

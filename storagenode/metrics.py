@@ -1,7 +1,5 @@
 """A storage node's Prometheus metrics. They are read from the node on each scrape, without separate counters."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 

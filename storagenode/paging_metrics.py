@@ -1,7 +1,5 @@
 """The Prometheus metrics of a storage node's waits for pages that are not in memory."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric

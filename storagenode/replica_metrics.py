@@ -4,8 +4,6 @@ A node with more than `REPLICAS_MAX` replicas exports none per replica, only the
 The two tables below list each metric as (name, help text, function that reads its value).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Final
 

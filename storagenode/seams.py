@@ -1,7 +1,5 @@
 """What a storage node is given of its machine, so that the simulation and `trizone.Cluster` can replace it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 

@@ -10,8 +10,6 @@ On a full disk, space comes from the *ballast*, a file allocated in advance for 
 which holds discarded stores.
 """
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import logging

@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """Writes the table of commands in docs/using/commands.md from the parser."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Iterator

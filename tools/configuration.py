@@ -4,8 +4,6 @@
 tools/configuration.py [FILE]      FILE: another output path
 """
 
-from __future__ import annotations
-
 import ast
 import json
 import sys

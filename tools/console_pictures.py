@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """Takes the console's pictures from a cluster with sample data: python -m tools.console_pictures [FOLDER] [--all]"""
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import json

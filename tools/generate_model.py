@@ -5,8 +5,6 @@ Run it in the project's environment after botocore (a development dependency) ha
 no prose.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

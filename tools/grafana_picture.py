@@ -4,8 +4,6 @@
 It fails if a panel shows an error, or a stat panel stays without data.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

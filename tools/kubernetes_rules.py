@@ -4,8 +4,6 @@
 tools/kubernetes_rules.py [FILE]      FILE: write only the manifest, and to this file
 """
 
-from __future__ import annotations
-
 import sys
 import textwrap
 from pathlib import Path

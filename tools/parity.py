@@ -8,8 +8,6 @@ listed one passes; --trim first removes passing tests from the list. If files or
 ran are compared.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """Writes the table in docs/using/strict.md from the list of rules in trizone/dynamo/strict.py."""
 
-from __future__ import annotations
-
 import re
 import sys
 from pathlib import Path

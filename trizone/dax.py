@@ -1,7 +1,5 @@
 """Controls the cache for DAX clients of a `trizone.Cluster(dax=True)`. See docs/using/dax.md."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 

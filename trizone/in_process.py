@@ -4,8 +4,6 @@ It runs the real service classes over in-memory transports, on an event loop in 
 both blocking and asynchronous tests, and a test that blocks its own loop does not stall the cluster.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

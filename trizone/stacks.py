@@ -1,7 +1,5 @@
 """Describes a CloudFormation stack that `Cluster.deploy` has deployed. See docs/using/templates.md."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 __all__ = ["DeployedStack"]

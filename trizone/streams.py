@@ -1,7 +1,5 @@
 """Reads all shards of a stream in order, through the DynamoDB Streams API. See docs/using/streams.md."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Any, Final
 

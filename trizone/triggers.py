@@ -4,8 +4,6 @@ Tests reach this as `Cluster.triggers`. Each trigger is an event source *mapping
 function. See docs/using/fixtures.md.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import closing, contextmanager

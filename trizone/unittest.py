@@ -3,8 +3,6 @@
 Run it as `python -m trizone.unittest`. See docs/using/existing-tests.md.
 """
 
-from __future__ import annotations
-
 import argparse
 import atexit
 import os

@@ -8,8 +8,6 @@ and the node's own estimate of the `balance`. service.py passes it to `Budgets.g
 the *share*: the fraction of the balance and of the refill rate that this node may spend.
 """
 
-from __future__ import annotations
-
 import math
 from typing import Final
 

@@ -4,13 +4,11 @@ service.py adds the capacity units that storage nodes report, and auto scaling r
 table id of its own. Callers that need a finer resolution shorten the "minute" with `minute_seconds`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container
-from typing import Final, TypeAlias
+from typing import Final
 
 MINUTES_KEPT: Final = 30
-Rates: TypeAlias = tuple[float, float]
+type Rates = tuple[float, float]
 """Read and write units a second."""
 
 

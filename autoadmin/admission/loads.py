@@ -7,8 +7,6 @@ A row key begins with the hash of its partition key (`HASH_SIZE` bytes), and the
 a write unit counts `WRITE_WEIGHT` times as much as a read unit.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Container

@@ -6,8 +6,6 @@ decides on splits and moves, and `consumption`, which drives auto scaling. A *co
 partition key.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable
 from typing import Final

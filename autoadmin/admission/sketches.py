@@ -3,8 +3,6 @@
 loads.py keeps them for each partition, to find its hot keys and the key at which a split would halve its load.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from trizone.cluster.load import Weights

@@ -4,8 +4,6 @@ All tables share the rate limit and the turns at the storage nodes, which may ho
 for the rate limit counts as work, and so does waiting in a queue that moves. Neither counts while the steps only fail.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections import Counter
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ An object that is no longer needed is *retired*: the archive records the time, a
 clock may cut that short. The *agreed time* is the time of day on which the zones agree; without it, a clock guesses.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from trizone.cluster.archive.manifest import DAY_MS

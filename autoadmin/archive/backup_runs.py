@@ -4,8 +4,6 @@ A backup's *manifest* lists its *runs*, the archive's objects of sorted rows. Th
 that no manifest lists.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Collection

@@ -1,7 +1,5 @@
 """Reports the age of the scheduled backups, and the backups' use of their quota, from the catalog. Pure."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from trizone.autoadmin.catalog.size_limit import backups_bytes, backups_quota

@@ -4,8 +4,6 @@ Each table has a task (table_archiver.py) that works in short *steps*. It upload
 rows, and a *manifest* that lists them. A table is *locked* while its encryption key cannot be used.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections import defaultdict

@@ -7,8 +7,6 @@ The former folders are its *parents*, and it only reads them.
 A table's *manifest* lists its objects. A *cluster backup* is a copy of the catalog that names the tables' backups.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Callable

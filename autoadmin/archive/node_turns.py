@@ -1,7 +1,5 @@
 """Bounds how many parts of snapshots are copied from each storage node at once, and from all together."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections import defaultdict

@@ -3,8 +3,6 @@
 On the wire, an `ArchiveRead` is part of a `Statistics` request, so the reply also has the partition's counts.
 """
 
-from __future__ import annotations
-
 from trizone.cluster.catalog.topology import Partition
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
 from trizone.cluster.requests.call import Call

@@ -7,8 +7,6 @@ A pin is the empty object `pins/FORK/PARENT/UNTIL`, where UNTIL is its expiry in
 be written to a nearly full disk, and one listing reads all pins. archiver.py calls `hold` or `release` in every step.
 """
 
-from __future__ import annotations
-
 import contextlib
 import math
 import re

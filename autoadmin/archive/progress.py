@@ -1,7 +1,5 @@
 """Tells how far each unfinished backup and snapshot is, for `work_watch.py`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Final
 

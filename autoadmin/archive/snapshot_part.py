@@ -7,8 +7,6 @@ A damaged store may hide items. So what a leader has sent counts only once that 
 the same term. Otherwise the part goes back and reads it again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Final
 

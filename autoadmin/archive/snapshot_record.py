@@ -5,8 +5,6 @@ names one list of *runs*, the objects with its items, and has its `CopiedKeys`. 
 encrypted if the table is.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Sequence
 from typing import Final, NamedTuple

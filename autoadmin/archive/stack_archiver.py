@@ -4,8 +4,6 @@ Stacks are rows of an internal table, which this module polls. archiver.py runs 
 through that leader's *claim* on the cluster's folder (claim.py).
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Collection

@@ -13,8 +13,6 @@ The last two manifests are the writer's `saved` and `spare`. Its `claim` is this
 are backups that have none here yet. upkeep.py calls `step` repeatedly.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterable
 from dataclasses import dataclass, field

@@ -6,8 +6,6 @@ folder (claim.py). After a rollback or a copy, the cluster *forks* to a new fold
 former ones, its *parents*.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -4,8 +4,6 @@ Routers audit the changes that they make, because only they know the user. So ca
 no line here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from typing import Any, Final, NamedTuple

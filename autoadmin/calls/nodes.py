@@ -5,8 +5,6 @@ is empty, it can be removed. The checks use the planner's `Situation`: the catal
 partition's `leaving` replicas are being replaced already, and its `dropping` ones wait for their node to delete them.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import Counter
 

@@ -4,8 +4,6 @@ A record is a versioned value in auto-admin's catalog under a key KIND/ID, such 
 by compare-and-set. The reply has the current record even after an error, so that they can retry a conflict.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 from trizone.autoadmin.adoption import Adoption

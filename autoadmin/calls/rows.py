@@ -4,8 +4,6 @@ CloudFormation stacks and Lambda event source mappings are stored in the interna
 back them up or restore them, the command line wraps a storage request in Admin/Rows, and auto-admin forwards it.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from trizone.autoadmin.adoption import Adoption

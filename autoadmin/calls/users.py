@@ -3,8 +3,6 @@
 Users, with their access keys and policies, are part of the catalog that auto-admin's leader maintains.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 

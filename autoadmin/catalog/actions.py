@@ -9,10 +9,7 @@ order*, which tells its node to delete it; and once that is done, it is forgotte
 the log, but stores no items.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
-from typing import TypeAlias
 
 from trizone.cluster.catalog.topology import MembershipChange
 
@@ -97,7 +94,7 @@ class PreferLeader:
     reason: str = ""  # a `MoveReason`, unless the replica leads already
 
 
-Step: TypeAlias = AddReplica | ChangeLeaving | ReleaseReplicas | TakeVersion | AdoptMembers | PreferLeader
+type Step = AddReplica | ChangeLeaving | ReleaseReplicas | TakeVersion | AdoptMembers | PreferLeader
 """One change to a partition's record."""
 
 
@@ -117,4 +114,4 @@ class RemoveNodes:
     nodes: tuple[int, ...]
 
 
-Action: TypeAlias = ActivateTables | ForgetReplicas | ActivateIndexes | ChangePartitions | RemoveNodes
+type Action = ActivateTables | ForgetReplicas | ActivateIndexes | ChangePartitions | RemoveNodes

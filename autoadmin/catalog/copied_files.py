@@ -4,8 +4,6 @@ A partition goes back only if most of its replicas do. So a node that was moved 
 kept theirs, affects no table.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange

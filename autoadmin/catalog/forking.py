@@ -1,7 +1,5 @@
 """Makes the catalog of a copied cluster that of a *fork*, which has left the regions that were not copied with it."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 

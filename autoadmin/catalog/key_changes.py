@@ -4,8 +4,6 @@ The keys are fetched before the change is computed (autoadmin/table_keys.py), so
 Each global or vector index is stored in a table of its own, which gets the same values as its base table.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 
@@ -15,7 +13,7 @@ from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, next_chang
 from trizone.cluster.catalog.topology import CatalogTable
 from trizone.dynamo.table import KeyRefusal, Table, TableKeys
 
-KeyChange = tuple[Table, TableKeys | None, KeyRefusal | None]
+type KeyChange = tuple[Table, TableKeys | None, KeyRefusal | None]
 """(The table as it was before the key service was asked, its new keys, the service's refusal or None.)"""
 
 

@@ -7,8 +7,6 @@ partitions can be reset by *clearing* its tables in one catalog change, instead 
 See docs/developing/decisions/0034-lazy-partitions.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from itertools import islice

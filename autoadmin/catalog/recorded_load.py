@@ -4,8 +4,6 @@ admission/recorder.py writes it while a storage node is short of CPU, and the pl
 never see the measurements themselves, so neither jitter, a lull nor a new leader of auto-admin changes their plans.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -7,8 +7,6 @@ when `due` was last advanced. In each periodic turn, autoadmin/scaling.py calls 
 Every region runs the actions of all targets of a global table, so that their copies stay equal without an exchange.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

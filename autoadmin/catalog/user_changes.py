@@ -1,7 +1,5 @@
 """Computes changes of the catalog's users. Pure."""
 
-from __future__ import annotations
-
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, next_change
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.cluster.catalog.topology import CatalogUser

@@ -1,7 +1,5 @@
 """Keeps each replica's zone equal to its node's, so that the planner repairs the placement after a correction."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from itertools import islice

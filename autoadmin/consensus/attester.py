@@ -4,8 +4,6 @@ Each member counts its flushes, and the others remember that count as its *attes
 count than its own has lost data, and stops. `trizone/replication/roll_call.py` has the rules.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

@@ -4,8 +4,6 @@ Auto-admin's members form a Raft group. Each describes itself in a `MemberInfo`,
 joined one. A member that loses its disk returns with a new `replica` id, so it answers but is no longer a voter.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from trizone.autoadmin.consensus.founding import MemberInfo

@@ -8,8 +8,6 @@ group. A member that loses its disk gets a new replica id, so it cannot break it
 member still has state, no new group is founded and the catalog is not recovered from a storage node's copy.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 

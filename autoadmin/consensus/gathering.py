@@ -9,8 +9,6 @@ member's *replica* id is random, and new after the loss of its disk; 0 means unk
 starts. In the *roll call* (attester.py), members compare counts of their flushes to detect a disk that has lost writes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from contextlib import suppress

@@ -3,8 +3,6 @@
 Only an operator's recovery acts on this (`autoadmin/recovery/calls.py`), because silence does not prove a loss.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

@@ -9,8 +9,6 @@ lease. The code for beats is shared with storage nodes, where one beat covers al
 Here there is only one, `PARTITION`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Coroutine
 from typing import Any, Protocol

@@ -4,8 +4,6 @@ Auto-admin's leader (member.py) appends each change to its Raft log, and the cal
 committed change can still have no effect, if it was computed from an outdated catalog.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 

@@ -18,8 +18,6 @@ Before each value stands a CRC-32 of key and value. All but the first two are th
 `MemberRecord.applied`; what the log holds after it is applied again at each start.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field

@@ -13,8 +13,6 @@ Invariants:
 - a failed write leaves the disk unchanged, and the member reloads from it (`failed`).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial

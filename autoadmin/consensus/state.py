@@ -7,8 +7,6 @@ It holds the member's Raft log and the catalog. Three things guard it:
 - `counts` keeps the numbers of flushes outside LMDB, to detect a store that has lost its last writes (attester.py).
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

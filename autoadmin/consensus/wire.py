@@ -4,8 +4,6 @@ Auto-admin's members replicate the catalog with Raft. Each request is one call w
 call's `Reply`. The *core* is the Raft state machine; heartbeats and snapshots are handled outside it.
 """
 
-from __future__ import annotations
-
 from dataclasses import asdict
 
 import msgspec

@@ -11,8 +11,6 @@ A move adds a replica on the target node, and marks the old one as `leaving`. A 
 and counts. `situation.unsteady` has the partitions that are changing or unhealthy.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass

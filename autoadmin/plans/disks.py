@@ -4,8 +4,6 @@ A disk should keep a *margin* free, and its *headroom* is its free space as a mu
 is *filling*, and replicas move off it. Replicas move to it only while `HEADROOM_WANTED` remains, so none moves back.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from math import inf
 

@@ -5,8 +5,6 @@ node are rebuilt elsewhere. A node whose disk hangs still reports, but stores no
 one.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field

@@ -16,8 +16,6 @@ No hint moves to an impaired node. Such a node hands its leaders over by itself,
 where they are when all disks fill up together.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 

@@ -19,8 +19,6 @@ new ones, one at a time.
 planner.py calls `plan_members`. `choose` (situation.py) returns the candidate nodes for a new replica, best first.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Set
 from dataclasses import dataclass, field

@@ -10,8 +10,6 @@ to delete it. A *full* replica stores items, while a *log replica* only votes. O
 from their record. planner.py collects the steps that this module returns.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from trizone.autoadmin.catalog.actions import AdoptMembers, ReleaseReplicas, Step, TakeVersion

@@ -1,7 +1,5 @@
 """Turns a planned action into a catalog change. Pure."""
 
-from __future__ import annotations
-
 from trizone.autoadmin.catalog.actions import (
     Action,
     ActivateIndexes,

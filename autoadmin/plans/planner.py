@@ -8,8 +8,6 @@ A *drop order* tells a node to delete a replica. A *lazy* partition, used only i
 followers yet. Leaders are either *spread* over the nodes or *gathered* on one. `topology.at` is the catalog's version.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from math import ceil
 
@@ -57,7 +55,7 @@ STEPS_MAX = 500
 """The most steps in one catalog change, which every process applies without a pause. The next plan has the others."""
 LAZY_BYTES_MAX, LAZY_ENTRIES_MAX = 256 << 10, 1_000
 
-_Zones = dict[str, list[NodePlace]]
+type _Zones = dict[str, list[NodePlace]]
 
 
 def plan_repairs(

@@ -5,8 +5,6 @@ A partition needs `VOTERS` (three) replicas in different zones. autoadmin/calls/
 builds it on its return. Nodes are given by id.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from trizone.autoadmin.plans.situation import VOTERS

@@ -5,8 +5,6 @@ place of an absent replica, but stores no items. A node is *silent* if nobody he
 rebuilt elsewhere, *draining* while an operator has it emptied, and *filling* if its disk is nearly full.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from trizone.autoadmin.plans.situation import VOTERS, Situation

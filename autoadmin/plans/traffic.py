@@ -11,8 +11,6 @@ So each lowers the sum of the squares of the nodes' weights, and none undoes ano
 exempt.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from functools import cached_property
 from typing import NamedTuple

@@ -5,8 +5,6 @@ lists all its replicas. A later one may be `partial`, with only the replicas tha
 `unchanged`, which is just a sign of life. The planners compare this observed state with the catalog.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Explains to the operator what a recovery means for backups, jobs, other regions and internal tables. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Records that nodes are lost for good, which begins a recovery. Pure."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Set
 

@@ -1,7 +1,5 @@
 """Tells what follows a table, such as its archive, jobs and journal, that a recovery sets the table back. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Has indexes built again, in the change that lets their rows or their table's items go back. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Set
 
 from msgspec.structs import replace

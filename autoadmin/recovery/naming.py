@@ -4,8 +4,6 @@ Names outlive disks: a *replacement* may already run under a lost node's name, a
 silent node is ever given up. Any other named node must be a replacement, or else the operator is mistaken.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 
 from trizone.autoadmin.adoption import listed

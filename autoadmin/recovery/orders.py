@@ -5,8 +5,6 @@ split. If it has missed a split, that split is undone, unless a descendant survi
 `remnants.py` explains the other terms.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import filterfalse
 

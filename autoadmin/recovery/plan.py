@@ -1,7 +1,5 @@
 """Says which partitions a recovery changes, and what each continues from. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Set
 
 from trizone.autoadmin.recovery.remnants import Remnant, Remnants

@@ -4,8 +4,6 @@ The silent nodes of the other replicas are *presumed* lost. That is acted on onl
 survivor that the command could list. Otherwise the operator may be waiting for those nodes.
 """
 
-from __future__ import annotations
-
 from trizone.autoadmin.recovery.remnants import Remnants
 from trizone.cluster.catalog.topology import Partition
 from trizone.dynamo.table import Table

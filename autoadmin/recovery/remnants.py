@@ -5,8 +5,6 @@ to, or is restoring that state from its own disk. A partition that has split is 
 passes its items to the two children's replicas on its node, its *heirs*, and deletes them.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Builds the plan and the report that `trizone cluster recover` prints. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence, Set
 
 from msgspec.structs import replace

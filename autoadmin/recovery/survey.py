@@ -1,7 +1,5 @@
 """Asks the storage nodes directly for their reports and their copies of the catalog, which needs no leader."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ may. So epochs, versions and ids all jump ahead. One change holds the whole cata
 crash can part the two.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Set
 from dataclasses import astuple, replace
 

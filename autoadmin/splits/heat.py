@@ -8,8 +8,6 @@ key starts with the hash of its partition key, and the items with one hash form 
 `rising` is the share of the hottest collection's writes that go above all its earlier sort keys.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import pairwise
 

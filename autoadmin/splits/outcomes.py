@@ -8,8 +8,6 @@ order as `split.split`, and `sealed_at` is 0 until the seal. service.py commits 
 The parent's log decides whether a split happened. A reported seal is therefore recorded even without an order.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace

@@ -3,8 +3,6 @@
 The exit code is 1 if --check finds a count over its budget, and 2 if there is no result.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 from pathlib import Path

@@ -1,17 +1,15 @@
 """The recorded counts of one fixed commit. Small losses add up against them."""
 
-from __future__ import annotations
-
 import hashlib
 import json
-from typing import Final, TypeAlias
+from typing import Final
 
 from bench.cost.counts import CostError, Costs
 
 COMMIT: Final = "9000b285"
 """Release 0.4.0."""
 
-Baseline: TypeAlias = dict[str, dict[str, float]]
+type Baseline = dict[str, dict[str, float]]
 """The counts for each request, by workload and `recorded_name`."""
 
 

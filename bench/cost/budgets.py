@@ -1,7 +1,5 @@
 """Compares counts with their budgets: the baseline, a margin, and the changes in `budgets.toml`."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Counts the bytecodes that each function executes."""
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Measures a checkout's code in a child process."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """A cluster with three replicas in one thread, which learns nothing about the machine and counts its I/O."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections import Counter

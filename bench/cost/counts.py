@@ -1,9 +1,7 @@
 """The result of a measurement."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
-from typing import Final, TypeAlias
+from typing import Final
 
 COUNTS: Final = ("bytecodes", "messages", "message_bytes", "syncs", "writes", "written_bytes", "store_commits")
 
@@ -16,7 +14,7 @@ class Cost:
     functions: dict[str, float]
 
 
-Costs: TypeAlias = dict[str, Cost]
+type Costs = dict[str, Cost]
 """The cost of each workload, by its name."""
 
 

@@ -4,8 +4,6 @@ Requests arrive in waves at a fixed rate, so batches are the same in every run. 
 and indexes, and the heartbeats that fall into its time.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import json

@@ -1,7 +1,5 @@
 """Formats costs and the verdict on their budgets as lines of text."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 
 from bench.cost.budgets import Comparison

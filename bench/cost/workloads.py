@@ -1,14 +1,12 @@
 """The tables and requests of the benchmark. A change here needs a new baseline."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial
 from itertools import count, cycle
 from random import Random
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import orjson
 
@@ -26,7 +24,7 @@ LIST_ITEM_BYTES: Final = 160
 BATCH_ITEMS: Final = 25
 INDEXED_ATTRIBUTES: Final = ("author", "day")
 
-Json: TypeAlias = dict[str, Any]
+type Json = dict[str, Any]
 
 
 class Requests:

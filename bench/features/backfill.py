@@ -4,8 +4,6 @@ python -m bench.features.backfill --items 10000 --write-units 200     # the limi
 python -m bench.features.backfill --items 100000 1000000              # memory stays flat
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

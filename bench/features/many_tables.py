@@ -1,7 +1,5 @@
 """CreateTable in a cluster with many tables and in one with few, in turns: python -m bench.features.many_tables"""
 
-from __future__ import annotations
-
 import argparse
 import statistics
 import time

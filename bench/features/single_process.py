@@ -1,7 +1,5 @@
 """Start, memory and resets of the test server: python -m bench.features.single_process"""
 
-from __future__ import annotations
-
 import argparse
 import subprocess
 import sys

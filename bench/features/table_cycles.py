@@ -3,8 +3,6 @@
 python -m bench.features.table_cycles
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import random

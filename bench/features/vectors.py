@@ -3,8 +3,6 @@
 Also what they cost the gets of another client, their memory, and the first search after a failover.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import itertools

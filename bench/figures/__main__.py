@@ -7,8 +7,6 @@ make figures ARGS=--render           # only writes the tables, from bench/result
 It exits with 1 if a section that it ran has no figures. The pages then say so in that section's place.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import tempfile

@@ -1,7 +1,5 @@
 """The sections on a cluster's own work: background jobs, failovers, growing data, and data beyond memory."""
 
-from __future__ import annotations
-
 import json
 import math
 import subprocess

@@ -1,7 +1,5 @@
 """Describes the machine and the checkout, without anything that identifies either's owner."""
 
-from __future__ import annotations
-
 import datetime
 import os
 import platform

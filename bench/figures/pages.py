@@ -1,7 +1,5 @@
 """Fills the marked blocks of the manual's pages from a results file."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The results file: what was measured, where and when, with the figures of every round."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from pathlib import Path
 

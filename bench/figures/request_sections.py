@@ -1,7 +1,5 @@
 """The sections on requests: their rate and cost, and the same beside other servers. All use `bench.peers`."""
 
-from __future__ import annotations
-
 import subprocess
 from argparse import Namespace
 from typing import Any

@@ -1,7 +1,5 @@
 """Turns the values of all rounds into a table's cell, rounded against Trizone. Pure."""
 
-from __future__ import annotations
-
 import statistics
 from collections.abc import Sequence
 from decimal import ROUND_CEILING, ROUND_FLOOR, Decimal

@@ -1,7 +1,5 @@
 """Runs the sections, and saves the results after each."""
 
-from __future__ import annotations
-
 import time
 import traceback
 from collections.abc import Callable, Sequence

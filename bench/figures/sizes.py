@@ -1,7 +1,5 @@
 """How much each section measures: for the manual, and for a test."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass

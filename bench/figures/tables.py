@@ -1,7 +1,5 @@
 """The manual's tables, each with a caption that gives its sizes. Pure."""
 
-from __future__ import annotations
-
 import statistics
 from collections.abc import Mapping
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 It needs Linux, and works in the temporary folder (TMPDIR), which should be on the disk to be measured.
 """
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import tempfile

@@ -1,7 +1,5 @@
 """The measured cluster: starts, stops, power cuts and lost disks."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

@@ -1,7 +1,5 @@
 """Writes, deletes and checks the benchmark's items. An item follows from its number and version, so none is kept."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from binascii import b2a_base64
@@ -9,7 +7,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterat
 from contextlib import asynccontextmanager, closing, suppress
 from hashlib import shake_128
 from itertools import cycle
-from typing import Any, TypeAlias
+from typing import Any
 from urllib.parse import urlsplit
 
 import orjson
@@ -29,7 +27,7 @@ PROBE_TIMEOUT_S = 1.0
 _SCRAMBLE = 0x9E3779B97F4A7C15  # odd, so different numbers have different keys
 _UNSCRAMBLE = pow(_SCRAMBLE, -1, 2**64)
 
-Post: TypeAlias = Callable[[str, dict[str, Any]], Awaitable[dict[str, Any]]]
+type Post = Callable[[str, dict[str, Any]], Awaitable[dict[str, Any]]]
 
 
 class WrongItemsError(Exception):

@@ -1,7 +1,5 @@
 """How the benchmarks of gigabytes end."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from typing import NoReturn

@@ -1,11 +1,9 @@
 """Compares the figures of runs with their limits. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
-Figures: TypeAlias = Mapping[str, float]
+type Figures = Mapping[str, float]
 
 FLAT = {
     "heap": "heap at rest",

@@ -1,7 +1,5 @@
 """The steps of one run. Each prints its figures as soon as it has them, and raises if an item is wrong or missing."""
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import os

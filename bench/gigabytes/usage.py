@@ -1,7 +1,5 @@
 """What a cluster's processes use: CPU, reads, writes and memory from /proc (proc(5)), and disk space."""
 
-from __future__ import annotations
-
 import json
 import os
 import threading

@@ -1,7 +1,5 @@
 """What a client needs for a cluster with TLS and authentication. The harness looks it up by the cluster's endpoint."""
 
-from __future__ import annotations
-
 import ssl
 import time
 from collections.abc import Iterator, Sequence

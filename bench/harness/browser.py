@@ -1,7 +1,5 @@
 """The system's Chromium and a console process, for the console's tests, benchmark and pictures."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

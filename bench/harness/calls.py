@@ -1,7 +1,5 @@
 """Single requests, outside of any measurement."""
 
-from __future__ import annotations
-
 import json
 import sys
 import time

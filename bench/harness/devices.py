@@ -1,7 +1,5 @@
 """The counters of a block device, which include all programs (Linux, Documentation/block/stat.rst)."""
 
-from __future__ import annotations
-
 import os
 import time
 from pathlib import Path

@@ -4,8 +4,6 @@ A deployed one has TLS for its clients and mutual TLS between its members. Its c
 admin, so that each request is checked against a role.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import random

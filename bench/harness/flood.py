@@ -1,7 +1,5 @@
 """Closed-loop load with requests and replies of any size, beside one client that measures latency."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import time

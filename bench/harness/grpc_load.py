@@ -4,8 +4,6 @@ Python's gRPC client would take more CPU than the server that it measures. This 
 It knows just enough of HTTP/2 (RFC 9113) for unary calls on one connection.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 import struct

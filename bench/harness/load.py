@@ -1,7 +1,5 @@
 """Closed-loop load: connections, each of which sends its next request when it has the answer to the last one."""
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import ssl

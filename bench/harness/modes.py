@@ -4,8 +4,6 @@ A deployed cluster has HTTPS, gRPC with mutual TLS between its services, and spr
 who is no admin, so that each request is checked against a policy.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import secrets

@@ -1,7 +1,5 @@
 """Workloads on nested items: orders of 4 KB or of 1 KB, most of which is a list of maps."""
 
-from __future__ import annotations
-
 import random
 from typing import Any
 

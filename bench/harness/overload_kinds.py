@@ -1,11 +1,9 @@
 """The kinds of requests that `bench.overload` sends, and the tables that they need."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Sequence
 from itertools import count
-from typing import Any, TypeAlias
+from typing import Any
 from urllib.request import Request, urlopen
 
 import uvloop
@@ -19,8 +17,8 @@ ROWS = 12_000
 UNIQUE = "#" * 12
 """Stands for a number that differs in each request, so that writes do not conflict. It repeats after a while."""
 
-Body: TypeAlias = dict[str, Any]
-Kind: TypeAlias = Callable[[str], tuple[str, Body]]
+type Body = dict[str, Any]
+type Kind = Callable[[str], tuple[str, Body]]
 """Makes an operation and its body, given the endpoint."""
 
 

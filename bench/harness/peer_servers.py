@@ -3,8 +3,6 @@
 All are single processes that keep one copy. Only roto's durable mode syncs before it answers.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

@@ -1,7 +1,5 @@
 """Times whole runs of pytest over the application test, with Trizone's fixture or with moto's mock."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Requests serialized in advance, so that the client uses little CPU during a measurement."""
 
-from __future__ import annotations
-
 import base64
 import random
 import secrets
@@ -9,7 +7,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial
 from itertools import cycle
-from typing import Any, TypeAlias
+from typing import Any
 from urllib.parse import urlsplit
 
 import orjson
@@ -147,7 +145,7 @@ class Requests:
         )
 
 
-Make: TypeAlias = Callable[[Requests, random.Random], bytes]
+type Make = Callable[[Requests, random.Random], bytes]
 """Makes one request of a workload."""
 WORKLOADS: dict[str, Make] = {
     "put 1 KB": Requests._put,

@@ -1,7 +1,5 @@
 """The results of a comparison: every round's figures, their medians with spread and ratios, and a plot."""
 
-from __future__ import annotations
-
 import datetime
 import json
 import os

@@ -1,7 +1,5 @@
 """Takes samples on a thread while a benchmark runs."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The cluster under load, and what it costs: CPU time of all its processes, from /proc."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -5,8 +5,6 @@ python -m bench.latency --rate 0 --megabytes 2000   # the jobs alone
 python -m bench.latency --turns --only split        # what holds the event loops
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import shlex

@@ -1,7 +1,5 @@
 """What goes on beside the small requests: jobs on a large table, a bulk load, and large requests."""
 
-from __future__ import annotations
-
 import os
 import random
 import shutil

@@ -3,8 +3,6 @@
 The clients have a process of their own, so that nothing else in the benchmark delays them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import multiprocessing
 import random
@@ -14,7 +12,7 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from multiprocessing.connection import Connection
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
 from bench.harness.load import content_length
@@ -29,7 +27,7 @@ CONNECTIONS_MAX = 512
 WARM_UP_S = 1.0
 TIMEOUT_S = 60.0
 
-NextPut: TypeAlias = Callable[[], dict[str, Any]]
+type NextPut = Callable[[], dict[str, Any]]
 """Returns the body of a put to another table. It must be picklable."""
 
 

@@ -1,7 +1,5 @@
 """The items of the large table, as files to import, and the bodies of large requests."""
 
-from __future__ import annotations
-
 import base64
 import os
 import random

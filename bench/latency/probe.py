@@ -4,8 +4,6 @@ Only asyncio's own loop can be timed from outside, so it replaces uvloop. Each l
 CPU seconds, and either the name of a callback or "" for a whole turn.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import json

@@ -1,11 +1,8 @@
 """The figures of all rounds, as Markdown tables."""
 
-from __future__ import annotations
-
 import statistics
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import TypeAlias
 
 from bench.harness.load import Measured
 from bench.harness.results import markdown_table
@@ -37,7 +34,7 @@ class Round:
         return replace(self, samples=spared)
 
 
-Rounds: TypeAlias = Mapping[str, Sequence[Round]]
+type Rounds = Mapping[str, Sequence[Round]]
 """One version's rounds, by activity."""
 
 

@@ -3,8 +3,6 @@
 A stall is the disk's own if little was written or discarded. Otherwise it is ours, provided that the machine is quiet.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Installs `probe.py` in the services, and reports the longest turns of their event loops."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

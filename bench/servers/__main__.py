@@ -4,8 +4,6 @@ python -m bench.servers --only gets puts backup
 python -m bench.servers --checkouts edb68f94 . --rounds 3 --only loads --keep data --json servers.json
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

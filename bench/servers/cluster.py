@@ -1,7 +1,5 @@
 """The measured processes: auto-admin and a router in the first zone, and a storage node in each of three zones."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """What the three nodes and their volumes have used."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Loads the tables once, into an image of each node's volume. Every measured cluster starts from these images."""
 
-from __future__ import annotations
-
 import shutil
 import sys
 import tempfile

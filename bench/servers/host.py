@@ -1,7 +1,5 @@
 """What the benchmark needs of its machine: namespaces, system tools, and the C programs that act as devices."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 import shutil

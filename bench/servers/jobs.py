@@ -3,15 +3,13 @@
 A job is a generator of the number of items that it has done so far, or of 0 while that is unknown.
 """
 
-from __future__ import annotations
-
 import shutil
 import sys
 import time
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 import orjson
 
@@ -21,7 +19,7 @@ from bench.servers.cluster import ENDPOINT, NODES, ServerCluster
 from bench.servers.tables import INDEXED, INDEXED_MEMBERS, LARGE, Body
 from trizone.cluster.clients.commands import ReadJob, SplitPartition
 
-Progress: TypeAlias = Iterator[float]
+type Progress = Iterator[float]
 RESTORED = "restored"
 REBUILT = NODES[-1]
 POLL_S = 0.5

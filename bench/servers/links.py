@@ -1,7 +1,5 @@
 """The network between zones. A *site* is a zone's network namespace, and this process is at the first one."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import struct

@@ -1,11 +1,9 @@
 """The loads: closed loops of one kind of request, on random keys."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from itertools import count
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 import orjson
 import uvloop
@@ -16,7 +14,7 @@ from bench.latency.clients import TABLE as SMALL
 from bench.servers.cluster import ENDPOINT
 from bench.servers.tables import BATCH_ITEMS, INDEXED, LARGE, Body, TableItems, key_of
 
-Call: TypeAlias = tuple[str, Body]
+type Call = tuple[str, Body]
 """An operation and its request."""
 TRANSACTION_ITEMS = 4
 MIXED_PUT_SHARE = 0.25

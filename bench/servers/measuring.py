@@ -1,7 +1,5 @@
 """One round of one checkout: starts cold clusters, and measures loads and jobs beside light clients."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import tempfile

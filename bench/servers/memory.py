@@ -1,7 +1,5 @@
 """Memory limits, which include a process's page cache, by cgroups of either version (cgroups(7))."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys

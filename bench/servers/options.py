@@ -1,7 +1,5 @@
 """The benchmark's command line."""
 
-from __future__ import annotations
-
 import argparse
 import tomllib
 from collections.abc import Callable, Sequence

@@ -1,19 +1,16 @@
 """Turns counts into figures, and the figures of all rounds into medians, ratios and Markdown tables. Pure."""
 
-from __future__ import annotations
-
 import statistics
 from collections.abc import Iterator, Mapping, Sequence
-from typing import TypeAlias
 
 from bench.harness.load import Measured
 from bench.harness.results import markdown_table
 from bench.latency.clients import KINDS, Sample
 from bench.servers.traced_node import CAUSES
 
-Figures: TypeAlias = dict[str, float]
+type Figures = dict[str, float]
 """One measurement. A figure that could not be measured is absent."""
-Rows: TypeAlias = Mapping[str, Figures]
+type Rows = Mapping[str, Figures]
 """By load or job."""
 
 SPEED = {

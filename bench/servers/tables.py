@@ -1,14 +1,12 @@
 """The measured tables and their items. Items are numbered, and those of a *collection* share a partition key."""
 
-from __future__ import annotations
-
 import base64
 import random
 import time
 from collections.abc import Iterable
-from typing import Any, TypeAlias
+from typing import Any
 
-Body: TypeAlias = dict[str, Any]
+type Body = dict[str, Any]
 
 LARGE, INDEXED = "large", "indexed"
 COLLECTION_ITEMS = 20

@@ -4,8 +4,6 @@ It wraps only functions that run at such a change, so it costs requests nothing.
 resting stores, which has no setting: that would run beside the first reads, and put the scattered pages in key order.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A node's volume: ext4 on a loop device, over a file that `volume.c` serves from an image."""
 
-from __future__ import annotations
-
 import ctypes
 import mmap
 import os

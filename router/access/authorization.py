@@ -14,8 +14,6 @@ and OPTIONAL marks a second name of a resource, which matters only to a Deny. `A
 user's matching statements, and the condition keys that they use.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from itertools import product

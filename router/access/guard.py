@@ -5,8 +5,6 @@ would reject. With `off` there is no guard. The gateway calls `authenticate` bef
 before each plan.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Sequence
 from functools import cache, partial

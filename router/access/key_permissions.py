@@ -5,8 +5,6 @@ guard replaces it by the result of its `look_up`. A Deny always refuses the requ
 for `Need.EXPECTED`, and nothing for `Need.OPTIONAL`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import closing
 from functools import partial

@@ -8,8 +8,6 @@ refused, except that `Need.EXPECTED` only warns and `Need.OPTIONAL` matters only
 Source: "Actions, resources, and condition keys for Amazon DynamoDB" in AWS's service authorization reference.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from collections.abc import Set as AbstractSet

@@ -4,8 +4,6 @@ A permission's *details* are a function that computes its condition keys if a po
 or None if that does not exist, and the names of the `wanted` keys.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from collections.abc import Set as AbstractSet
 from functools import partial

@@ -7,8 +7,6 @@ that the request creates. `Need.EXPECTED` marks a permission that AWS demands, b
 here, because a release of Trizone did not check it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ A policy that was written for AWS allows much that Trizone lacks, which is harml
 action that never matches is named, because its author relies on it. Actions are in lower case, and may have wildcards.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from typing import Final
 

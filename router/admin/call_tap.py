@@ -5,11 +5,9 @@ While either is polled, the gateway gives each request on items a `CallTap` in p
 to nodes. When the request is answered, `record_usage` and `described_parts` evaluate the recorded replies.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any
 
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.cost import read_size
@@ -25,7 +23,7 @@ from trizone.router.core.context import RequestContext
 if TYPE_CHECKING:
     from trizone.cluster.requests.executor import CallRunner
 
-_Result: TypeAlias = storage_pb2.Reply | ApiError
+type _Result = storage_pb2.Reply | ApiError
 _failures = SlowLog(logging.getLogger(__name__), "the request's usage is unknown")
 
 

@@ -5,8 +5,6 @@ are left out, since they hold templates, policies, tags, expressions or items. S
 shape, because a refused request is logged too.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any, Final

@@ -6,8 +6,6 @@ An `AdminChange` has the operation, the resources that it names, its other param
 None means that the request gets no audit line.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Any, Final

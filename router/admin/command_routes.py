@@ -1,7 +1,5 @@
 """The routes by which a router runs operators' commands for a client that has only the endpoint."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Connects the cache for DAX clients (`trizone/cache/`) to a router: its admin route, and its built-in user."""
 
-from __future__ import annotations
-
 import orjson
 
 from trizone.api.http.messages import HttpRequest

@@ -5,8 +5,6 @@ seconds. All other requests cost nothing here: the metrics count them anyway, an
 a failure. A table's failures are *lasting* if they are a large enough share over a long enough time, and still go on.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ followed by the encoded sort key, if any. To show a readable key, this module re
 is all items of one partition key.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 import msgspec

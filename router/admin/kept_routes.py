@@ -3,8 +3,6 @@
 Each router keeps only its own records, so a tool gets the list of routers and then collects from each.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import suppress

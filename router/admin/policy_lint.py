@@ -6,8 +6,6 @@ A resource policy's *owner* is the last field of its table's or stream's ARN, su
 policy it is "". Patterns are `inverted` if they come from NotAction or NotResource.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Logs a warning for each stored policy with parts that never match: when the router starts, and when one changes."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """The routes on which a router reports on itself and on the processes that it knows, for a support bundle."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Final
 from urllib.parse import unquote

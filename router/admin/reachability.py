@@ -4,8 +4,6 @@ The probe is a call that a node answers without work, outside the request queues
 Probes run only while something checks.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from functools import partial

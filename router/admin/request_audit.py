@@ -1,7 +1,5 @@
 """Writes the audit line of a request that a router has answered."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final

@@ -6,8 +6,6 @@ delayed its answer on purpose, so it does not count as slowness. A *shed* reques
 overload.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterator
 from functools import partial

@@ -7,8 +7,6 @@ has many. A *part* sums up the members on one table. Its *shape* is their expres
 `accesses` supply the capacity units, if the request's calls were recorded.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -34,7 +32,7 @@ COMPILED_LENGTH_MAX: Final = 16 << 10
 """No further table's members are compiled after this many characters of expressions, which take up to 50 ms."""
 VALUE_LENGTH_MAX: Final = 100
 _OPERATION_OF: Final = {"Get": "GetItem", "Put": "PutItem", "Update": "UpdateItem"}
-_Action = tuple[str, Mapping[str, Any]]
+type _Action = tuple[str, Mapping[str, Any]]
 """A member's verb, such as Put, and its parameters. The verb is empty if the operation or statement tells it."""
 
 

@@ -1,7 +1,5 @@
 """What `trizone requests` shows of a request's body and headers."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any, Final
 

@@ -3,8 +3,6 @@
 Operators' tools show these texts. A parsed expression refers to each value by its *slot*, an index into `values`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -37,7 +35,7 @@ _FORMATS: Final[dict[type, str]] = {
     tree.Add: "add {} {}",
     tree.DeleteFrom: "delete {} {}",
 }
-_SlotText = Callable[[int], str] | None
+type _SlotText = Callable[[int], str] | None
 
 
 class ReadShape(NamedTuple):

@@ -1,7 +1,5 @@
 """The routes under /trizone/, which only admins may use, unless a route names a permission."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Final, NamedTuple
 

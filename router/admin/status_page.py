@@ -3,8 +3,6 @@
 A *survey* asks the cluster's processes for their state. The router runs it for the client, and returns it as JSON.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any

@@ -6,8 +6,6 @@ each partition key took. A call names an item by its *row key*, which begins wit
 reply, a size of 0 means that there is no item.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
@@ -40,7 +38,7 @@ VALUE_LENGTH_MAX: Final = 100
 NAMES_MAX: Final = 4
 """Of the ids, lists and equalities of one access."""
 _ID: Final = re.compile(r"(?:.{0,60}[_-])?(?i:id|uuid|guid)|.{0,60}[a-z](?:Id|ID|Uuid)")
-_Reply = tuple[Call, storage_pb2.Reply]
+type _Reply = tuple[Call, storage_pb2.Reply]
 
 
 class _AnsweredWrite(NamedTuple):

@@ -1,7 +1,5 @@
 """Defines the route by which another process, such as `trizone trigger run`, reads streams and saves its progress."""
 
-from __future__ import annotations
-
 from trizone.api.http.messages import HttpRequest
 from trizone.cluster.catalog.mappings import HOST_PATH
 from trizone.router.admin.changes import no_change

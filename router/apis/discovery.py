@@ -1,7 +1,5 @@
 """Finds the operations of an API whose folder has one file for each."""
 
-from __future__ import annotations
-
 import pkgutil
 from collections.abc import Mapping
 from importlib import import_module

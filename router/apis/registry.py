@@ -1,7 +1,5 @@
 """The APIs that routers serve. A new one is added here, and nowhere else outside its folder."""
 
-from __future__ import annotations
-
 from trizone.router.apis.cloudformation.operations import CLOUDFORMATION
 from trizone.router.apis.dynamodb import DYNAMODB
 from trizone.router.apis.lambda_.operations import LAMBDA

@@ -3,8 +3,6 @@
 A *system* backup is one that the cluster made when a table was deleted. Only such a backup has an `expires` time.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from trizone.api.tables import description_parts as parts

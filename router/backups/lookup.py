@@ -4,8 +4,6 @@ A restore is a background job that creates a table and fills it. Until it is ful
 error texts are DynamoDB's, as AWS's controller for Kubernetes has measured them.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Applies the overrides of a restore request. Every function raises ValidationException with DynamoDB's text."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 

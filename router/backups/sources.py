@@ -4,8 +4,6 @@ Records come in pages, in key order. Each page has the `position`, a row key, at
 empty one means the start. `JobSteps.rest` pauses between pages, to leave the router time for clients.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 
 import orjson

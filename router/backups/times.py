@@ -6,8 +6,6 @@ its own time scale, which can differ from the calendar after a clock was wrong. 
 it cannot translate safely, or that lies in a gap. Floats are seconds, and the window's times are milliseconds.
 """
 
-from __future__ import annotations
-
 import math
 from typing import Any, Final
 

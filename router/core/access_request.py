@@ -1,7 +1,5 @@
 """Describes one permission that a request needs: an IAM action on a resource. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from collections.abc import Set as AbstractSet
 from enum import Enum
@@ -11,7 +9,7 @@ from trizone.api.arns import Arns
 from trizone.dynamo.table import Table
 from trizone.router.core.context import RequestContext
 
-Details = Callable[[Table | None, AbstractSet[str]], dict[str, tuple[str, ...]]]
+type Details = Callable[[Table | None, AbstractSet[str]], dict[str, tuple[str, ...]]]
 """Computes the request's own condition keys. Some need the table's key schema (the table may not exist). The second
 argument names the required keys; the result may have more.
 """
@@ -46,5 +44,5 @@ class AccessRequest(NamedTuple):
     """Reads what the catalog does not tell, and returns the access requests that take this one's place."""
 
 
-Permissions = Callable[[str, dict[str, Any], Arns], Iterator[AccessRequest]]
+type Permissions = Callable[[str, dict[str, Any], Arns], Iterator[AccessRequest]]
 """Yields what a request needs, given its operation's name and a body of that shape. Raises ApiError if malformed."""

@@ -6,10 +6,8 @@ An operation's *shape* describes its input in AWS's service model. Its *planner*
 A new API is a folder in `apis/` that defines an `Api`, and one entry in `apis/registry.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
-from typing import Any, Final, Literal, Protocol, TypeAlias
+from typing import Any, Final, Literal, Protocol
 
 import msgspec
 import orjson
@@ -27,9 +25,9 @@ from trizone.router.core.forms import Form
 from trizone.router.core.plan import Plan, Work
 from trizone.router.core.request_weight import Weight
 
-Planner: TypeAlias = Callable[[dict[str, Any], RequestContext], Plan]
+type Planner = Callable[[dict[str, Any], RequestContext], Plan]
 """Validates a request that has its operation's shape, and returns a plan. Raises ApiError."""
-Handler: TypeAlias = Callable[[dict[str, Any], RequestContext], Awaitable[dict[str, Any]]]
+type Handler = Callable[[dict[str, Any], RequestContext], Awaitable[dict[str, Any]]]
 """Carries out a request that has its operation's shape, and returns the response's members. Raises ApiError."""
 
 _READING: Final = ("Get", "BatchGet", "TransactGet", "Query", "Scan", "Search", "Describe", "List")

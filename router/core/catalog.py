@@ -7,8 +7,6 @@ A *denial* is an error which says that a name does not exist. Clients take it as
 catalog. Lookups raise it at once, and whoever would pass it on calls `reconsider` first: for a request, its handler.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Iterable, Mapping
 from types import MappingProxyType
 

@@ -7,8 +7,6 @@ them, so no table can have taken a write without one of those nodes knowing it.
 Requests share the *rounds* of questions, and only one round runs at a time. Times are those of the boot clock.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Collection

@@ -3,8 +3,6 @@
 `body` is the client's decoded request, and `compiled` has its parsed expressions.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

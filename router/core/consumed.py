@@ -1,7 +1,5 @@
 """Renders `ConsumedCapacity` and `ItemCollectionMetrics` as JSON for responses. Pure."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

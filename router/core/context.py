@@ -4,8 +4,6 @@ The context also derives *operation ids*, by which a partition recognises a writ
 *steps*: long computations, written as generators, that a large request interrupts so that others are served.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from hashlib import blake2b
 from struct import Struct

@@ -4,10 +4,8 @@ A *form* is a request without its keys. Clients repeat a few forms, so the opera
 only once. A form words no error: a request that it does not accept, valid or not, is left to the operation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import Any, Protocol, TypeAlias
+from typing import Any, Protocol
 
 import msgspec
 
@@ -31,9 +29,9 @@ class KeySource(msgspec.Struct, frozen=True, eq=False):
         return row_key(table.keys, table.attribute_types, key)
 
 
-WantedRow: TypeAlias = tuple[KeySource, bytes]
+type WantedRow = tuple[KeySource, bytes]
 """A row key, and how to read it."""
-FoundItem: TypeAlias = tuple[bytes, int]
+type FoundItem = tuple[bytes, int]
 """An item's projected JSON and its whole size. A missing item has neither."""
 
 

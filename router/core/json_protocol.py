@@ -1,7 +1,5 @@
 """The JSON protocol of AWS: a POST whose X-Amz-Target header names the operation."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import orjson

@@ -6,8 +6,6 @@ msgspec finds where the members of a list or object end, without building them. 
 result is what `orjson.loads` makes of the whole text.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect
 from collections.abc import Iterable

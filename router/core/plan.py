@@ -4,10 +4,8 @@ An operation validates its request, and describes the remaining work as a plan, 
 a request to one partition. The *executor* sends it, and retries after a *refusal*, such as that of a former leader.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 import msgspec
 
@@ -63,7 +61,7 @@ class UnfinishedPlan(msgspec.Struct, frozen=True):
         return await carry_out(await self.finish(), self.executor)
 
 
-Plan: TypeAlias = Immediate | Single | Work | UnfinishedPlan
+type Plan = Immediate | Single | Work | UnfinishedPlan
 
 
 class Caller(Protocol):

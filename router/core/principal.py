@@ -1,7 +1,5 @@
 """Describes who sent a request, and under which circumstances, for its authorization in `router/access/`."""
 
-from __future__ import annotations
-
 from collections.abc import Set as AbstractSet
 from datetime import UTC, datetime
 

@@ -1,7 +1,5 @@
 """AWS's Query protocol: a form names the operation and has its members, and the answer is XML."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Converts a storage node's reply into the client's response or error."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from trizone.cluster.cost import write_cost

@@ -7,8 +7,6 @@ A waiting request is not decoded, since that can take twenty times its size. The
 unusual spelling of the JSON changes no result.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Hashable
 from typing import Final, NamedTuple

@@ -4,8 +4,6 @@ Fault injection (`injection.py`) uses this to fail part of a batch. A *member* i
 *position* counts from 0 through all tables of the request.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from itertools import count
 from typing import Any

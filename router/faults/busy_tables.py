@@ -9,8 +9,6 @@ indexes are busy, and `indexes` has their statuses. `change` is the member of Up
 that is, makes it UPDATING. `version` and `description` are the table's from before the change.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final
 

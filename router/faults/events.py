@@ -1,7 +1,5 @@
 """Counts injected throttles and conflicts as storage nodes count real ones."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING

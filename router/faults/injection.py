@@ -8,8 +8,6 @@ is one request that a fault affects. Auto-admin's fault controller counts the hi
 end after a number of them.
 """
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 from hashlib import blake2b

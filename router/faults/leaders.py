@@ -1,7 +1,5 @@
 """Finds the storage node for a fault that targets a table's leader: the one that leads most of its partitions."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Collection, Iterable

@@ -4,8 +4,6 @@ A *fault* is a failure that a user injects for a test. Its `table`, `key`, `inde
 everything if they are None. A *member* is one read or write in a request: PutItem has one, and a batch has many.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 

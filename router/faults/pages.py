@@ -3,13 +3,11 @@
 Both give a key to continue from, so a client that follows the keys still gets every item once.
 """
 
-from __future__ import annotations
-
 from base64 import b64decode, b64encode
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import suppress
 from decimal import Context, Decimal
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import orjson
 
@@ -24,7 +22,7 @@ NEARBY_VALUES: Final = 1_000
 """How many values of a partition key are tried for one whose hash lies just before a row's."""
 _NUMBERS: Final = Context(prec=38, Emin=-93, Emax=125)
 
-Execute: TypeAlias = Callable[[dict[str, Any]], Awaitable[bytes]]
+type Execute = Callable[[dict[str, Any]], Awaitable[bytes]]
 """Runs a request as if there were no faults. Raises ApiError."""
 
 

@@ -3,8 +3,6 @@
 A split closes the stream shard of the partition, the *parent*, and opens one in each child. That tests stream readers.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

@@ -4,8 +4,6 @@ A drill that kills containers sets no fault, so nothing else explains its outage
 gets the renewals, because the auto-admin that keeps the leases may be among the killed.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

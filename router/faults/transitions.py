@@ -6,8 +6,6 @@ show it as soon as their catalog has the change, so no client sees the final sta
 rules.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from copy import deepcopy

@@ -4,8 +4,6 @@ A *trigger* sends batches of a table's stream records to a function. A fault may
 the cluster's fault controller counts each *hit*. A fault whose `table` is None applies to all tables.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from trizone.cluster.faults.agent import FaultAgent

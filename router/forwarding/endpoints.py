@@ -1,7 +1,5 @@
 """Finds a region's endpoint by the setting `region_endpoints`, and the certificates that it may show."""
 
-from __future__ import annotations
-
 import ssl
 from pathlib import Path
 from typing import NamedTuple

@@ -4,8 +4,6 @@ The request becomes a PUT to `PATH` with the client's body, and with all else in
 arrive unchanged, and a server that knows nothing of forwarding cannot mistake the request for one of its own.
 """
 
-from __future__ import annotations
-
 import hmac
 import json
 from typing import Final

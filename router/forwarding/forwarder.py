@@ -1,12 +1,10 @@
 """Sends clients' requests to one other region, and passes on its responses. It never retries."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable
 from functools import partial
-from typing import Final, TypeAlias
+from typing import Final
 
 from trizone.api.http.messages import NO_REPLY, HttpRequest, HttpResponse, Respond, may_be_retry
 from trizone.cluster.net.http_client import HttpClient, HttpError
@@ -24,7 +22,7 @@ CONNECTIONS_MAX: Final = 256
 RESPONSE_BYTES_MAX: Final = 256 << 20
 """A batch returns up to 16 MB of items, which can be many times as large in JSON."""
 
-Refuse: TypeAlias = Callable[[HttpRequest, Respond, ApiError], None]
+type Refuse = Callable[[HttpRequest, Respond, ApiError], None]
 """Answers a request with an error, in the protocol of its API."""
 
 _log = logging.getLogger(__name__)

@@ -1,7 +1,5 @@
 """Decides in which region each request is served, before it enters a queue."""
 
-from __future__ import annotations
-
 import logging
 import re
 from collections.abc import Callable

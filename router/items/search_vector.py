@@ -1,7 +1,5 @@
 """Reads the SearchVector of a request."""
 
-from __future__ import annotations
-
 import struct
 from contextlib import suppress
 from math import isfinite

@@ -1,7 +1,5 @@
 """What Query and Scan have in common: Select, and the message to a partition."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

@@ -1,7 +1,5 @@
 """How BatchExecuteStatement reports the error of one statement."""
 
-from __future__ import annotations
-
 import orjson
 
 from trizone.dynamo.errors import ApiError

@@ -1,7 +1,5 @@
 """Lists the items that PartiQL statements read or write, for fault injection and for the display of requests."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from trizone.api.members import RequestMember, equalities

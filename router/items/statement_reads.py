@@ -8,8 +8,6 @@ DynamoDB divides a statement differently, into *key reads*. They are computed to
 strict rule `PAGES_OF_TEN_READS`, its pages. The statement then runs `in_key_order`, and its NextToken records that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
 from functools import partial

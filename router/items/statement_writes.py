@@ -4,8 +4,6 @@ ExecuteStatement calls `plan_write`; batches and transactions call `write_of`. `
 parameters, to which it refers by index. A `row` is an item's encoded key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
 from typing import Any

@@ -4,8 +4,6 @@ A missing table raises `ResourceNotFoundException` at once. The request's handle
 plans again if it gets one. `check_key` raises ApiError if the table's encryption key cannot be used.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from trizone.dynamo.errors import resource_not_found

@@ -1,9 +1,7 @@
 """Transaction validation: errors of the whole request, and errors of single members."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import Any, TypeAlias
+from typing import Any
 
 from trizone.api.shapes.transaction_errors import table_names, wrong_region
 from trizone.dynamo.errors import ApiError, in_current_wording, validation
@@ -14,7 +12,7 @@ from trizone.dynamo.values import Item, canonical_item
 from trizone.router.tables.table_lookup import TABLE_ARN
 from trizone.router.transactions.requests import VALIDATION, Placed, canceled
 
-Invalid: TypeAlias = dict[int, ApiError]
+type Invalid = dict[int, ApiError]
 """Errors of members, by index."""
 
 

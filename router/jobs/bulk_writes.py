@@ -4,8 +4,6 @@ Bulk puts, imports and restores call `write_all`. Each write has an *operation i
 when it is sent again. A table is `loading` while the job that created it fills it, and clients cannot use it yet.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Sequence
 from typing import Final

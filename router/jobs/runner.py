@@ -4,8 +4,6 @@ A router claims a job by compare-and-set and then saves it every second. It stop
 routers take over a job whose record has not changed for `TAKEOVER_S` on their own clocks, without their stalls.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -6,8 +6,6 @@ requests wait in order. Flows take turns. Light and heavy requests have a pool e
 ones. A limit admits requests while it is not reached, so a request of any weight runs in the end.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Hashable, Iterator
 from dataclasses import dataclass, field

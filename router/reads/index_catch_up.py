@@ -1,7 +1,5 @@
 """Waits until a table's global and vector indexes have all of its writes, whichever router answered them."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from functools import partial

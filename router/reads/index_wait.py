@@ -9,8 +9,6 @@ goes to the leader of the index partition, because a follower may not have appli
 `index_wait_seconds` the read goes ahead regardless, and any replica answers.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass, field

@@ -9,14 +9,12 @@ which is sent again freely, and then goes to its partition as any other. Once a 
 sent any more, and the owner is told to cancel those that it has.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 from itertools import count
-from typing import Final, TypeAlias
+from typing import Final
 
 from trizone.cluster.catalog.setbacks import setback_of
 from trizone.cluster.catalog.topology import Topology
@@ -43,7 +41,7 @@ REMEMBERED_BYTES_MAX: Final = 1 << 10
 NO_REPLICATORS: Final = "A table with strong consistency needs the router's setting `replicators`"
 
 _TOO_LARGE: Final = failed_action(may_repeat("A table changed while the request was under way"))
-_Answer: TypeAlias = Callable[[storage_pb2.ActionResult], None]
+type _Answer = Callable[[storage_pb2.ActionResult], None]
 
 
 @dataclass(slots=True)

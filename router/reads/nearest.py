@@ -5,8 +5,6 @@ a *remainder*. A hit is *certain* once no remainder can hold a better one. Searc
 asks for `next_remainder` until there is none, and then calls `body`.
 """
 
-from __future__ import annotations
-
 import struct
 from bisect import bisect_right
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Pagination of Query and Scan: page limits, start keys, and the assembly of node replies into a response."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from fractions import Fraction
 from math import ceil

@@ -8,8 +8,6 @@ A *row key* is the hash of the partition key (`HASH_SIZE` bytes), followed by th
 only choose the text that DynamoDB gives for each kind of invalid start key.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from trizone.dynamo.errors import validation

@@ -1,7 +1,5 @@
 """Fills a page from a range of row keys, partition by partition, for Query, Scan and SELECT."""
 
-from __future__ import annotations
-
 from trizone.cluster.catalog.topology import Partition, Topology
 from trizone.cluster.failures import error_of
 from trizone.cluster.requests.call import Call, PartitionSplitError, StalePlanError

@@ -5,8 +5,6 @@ item's own row key follows, so equal index keys share a prefix. `next_key` gives
 `prefix_end` the first after all keys with a prefix. `projected_names` is None if an index has all attributes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ Read capacity scales in each region by itself, while all replicas share the sett
 `DDB-TABLE-…` name recorded behaviour of DynamoDB (docs/developing/fidelity.md).
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from trizone.api.scaling.names import role_arn

@@ -4,8 +4,6 @@ Only an empty table can become such a table. Its writes then go through a *journ
 share, and a consistent read first waits until this region has applied that log.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from trizone.cluster.key_range import ALL_KEYS, KeyRange

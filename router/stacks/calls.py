@@ -5,8 +5,6 @@ requests that a resource still needs. It is evaluated anew for each retry. A res
 UUID, which keeps a request from touching another resource of the same name.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Awaitable, Callable, Mapping

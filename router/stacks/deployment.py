@@ -11,8 +11,6 @@ existing resource part of the stack, perhaps from another stack's nested stack (
 stream to a function; *rewinding* replaces it by one that reads from the start. A *site* is a snapshot of the cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import NamedTuple

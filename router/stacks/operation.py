@@ -9,8 +9,6 @@ The *lease* is the right to change the stack. Each save of the stack's row, by c
 succeeded yet makes it part of the stack; it existed before, and is never deleted.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Collection, Iterable

@@ -5,8 +5,6 @@ A deployment calls `OtherReplicas.apply` in each of its *stages*, after it has c
 still be partly in effect. `touches` says whether a part of the definition is new or has changed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
 from typing import Final

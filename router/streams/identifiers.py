@@ -5,8 +5,6 @@ the log position in 20 digits, and the record's number within the entry in 5. Se
 length, and increase within a shard and on into its child.
 """
 
-from __future__ import annotations
-
 import re
 import struct
 from base64 import b64decode, b64encode

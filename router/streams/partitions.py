@@ -7,8 +7,6 @@ A partition that has split is *sealed*: it takes no more writes, but keeps its s
 has `expect_active`. From that refusal the executor learns its children, and the call ends with `PartitionSplitError`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from trizone.cluster.catalog.topology import Partition, PartitionState

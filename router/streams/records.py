@@ -1,7 +1,5 @@
 """Stream records as GetRecords shows them."""
 
-from __future__ import annotations
-
 from hashlib import blake2b
 from typing import Any
 

@@ -5,8 +5,6 @@ or by 0 if it is the partition's first. The first shards of a stream without `da
 published under, with the partition's id in place of the time.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_right
 from collections.abc import Iterable

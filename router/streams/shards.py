@@ -6,8 +6,6 @@ Position 0, the *horizon*, asks for the oldest record that is left. A node's rep
 was in the partition, or if all of it is trimmed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from operator import attrgetter
 from typing import NamedTuple

@@ -4,8 +4,6 @@ They use the same mechanism as ReplicaUpdates, with three differences: each regi
 removed region keeps its table, and only these operations show the global table.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Any, Final
 

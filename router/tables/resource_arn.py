@@ -4,8 +4,6 @@ There are two functions because DynamoDB gives different errors for the two: DDB
 docs/developing/fidelity.md).
 """
 
-from __future__ import annotations
-
 from trizone.api.tables.attachments import is_attachable, stream_label
 from trizone.api.tables.table_checks import INVALID
 from trizone.dynamo.errors import access_denied, resource_not_found, validation

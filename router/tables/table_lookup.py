@@ -4,8 +4,6 @@ The router's copy of the catalog may lag behind auto-admin, which owns it. `tabl
 or restore, that is still filling a new table. Clients see such a table as CREATING.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

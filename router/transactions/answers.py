@@ -6,8 +6,6 @@ The functions return JSON members with a leading comma, which `body_of` joins, o
 actions, and `detail` is its ReturnConsumedCapacity. It is `Replayed` if its client token had been committed before.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import Any, Literal
@@ -20,7 +18,7 @@ from trizone.dynamo.values import dump
 from trizone.router.core.consumed import collection, consumed
 from trizone.router.transactions.requests import Done, Placed, Replayed, TransactionAction
 
-Kind = Literal["ReadCapacityUnits", "WriteCapacityUnits"]
+type Kind = Literal["ReadCapacityUnits", "WriteCapacityUnits"]
 
 
 def write_capacity(members: Sequence[TransactionAction], outcome: Done | Replayed, detail: str | None) -> bytes:

@@ -18,8 +18,6 @@ A transaction *begins* with its first call to a part. One whose client has gone 
 In a ledger row, `attempt` is the id of the committed attempt, and empty if none is committed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Sequence

@@ -5,8 +5,6 @@ single write, its partition tells them apart. Transactions, transfers and stacks
 in the *ledger*, the internal table that also records the commits of transactions.
 """
 
-from __future__ import annotations
-
 from hashlib import blake2b
 
 from trizone.cluster import ledger

@@ -5,8 +5,6 @@ old for those of a dead coordinator, and aborts the attempt. Under load that wou
 the coordinator keeps updating the transaction's row in the *ledger*, the internal table of commits.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from typing import Final

@@ -6,8 +6,6 @@ rounds. Within one partition, a single round is enough.
 An item is *marked* while a write transaction has locked it. A *part* is the reads that go to one partition.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from trizone.cluster.requests.call import Call

@@ -4,11 +4,9 @@ A transaction has one part for each partition that holds some of its items. It s
 part cancels all, and the client gets a cancellation reason for each action.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Protocol, TypeAlias
+from typing import Any, Protocol
 
 import msgspec
 
@@ -114,7 +112,7 @@ class InProgress:
     """Another request with the same token is in progress."""
 
 
-Judged: TypeAlias = Done | Replayed | InProgress | ApiError
+type Judged = Done | Replayed | InProgress | ApiError
 
 
 def partition_id(topology: Topology, table: int, row: bytes) -> int:

@@ -1,7 +1,5 @@
 """The members of a request that name a bucket to write to."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

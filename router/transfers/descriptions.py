@@ -3,8 +3,6 @@
 Each is a background job in the catalog. The job's details, a `Transfer`, have the original request and the counts.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from trizone.cluster.catalog.jobs import Job

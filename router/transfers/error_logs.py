@@ -4,8 +4,6 @@ A bulk put's log goes to the bucket that its request names. An import's goes to 
 backups. Several clusters may share that, so each log has an *owner*, which identifies the cluster.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 from typing import Final

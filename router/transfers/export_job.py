@@ -4,8 +4,6 @@ A router's job runner calls `run_export`, and again after an interruption. The j
 `ExportState` as JSON, and its progress is a share of `WHOLE`.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 import msgspec

@@ -10,8 +10,6 @@ an import's table is `loading`, that is, new and still closed to clients. `JobSt
 rests between them, to leave the router time for clients; `begin` keeps a wait from counting as work.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence

@@ -4,8 +4,6 @@ A router's job runner calls `run_import` or `run_bulk_put`, and again after an i
 `loading`, and closed to clients, until `open_table`. The runner opens it after a failure too.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 from urllib.parse import quote

@@ -1,7 +1,5 @@
 """Finds and lists exports, imports and bulk puts, each of which is a job's record in the catalog."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import Any, Final

@@ -6,8 +6,6 @@ An import's job shares the router with clients: `steps.rest` pauses for them, an
 download from counting as the job's work.
 """
 
-from __future__ import annotations
-
 import io
 from collections import deque
 from collections.abc import AsyncIterator, Iterable

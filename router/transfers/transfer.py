@@ -1,7 +1,5 @@
 """What the job record of an export, import or bulk put holds."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import msgspec

@@ -6,8 +6,6 @@ the catalog, reads shards from the storage nodes, and keeps the progress in an i
 a stream sequence number.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from math import ceil
 from typing import Any, Final, Protocol

@@ -4,8 +4,6 @@ A trigger's consumer hands each batch of stream records to its *sink*. The outco
 for a failure that uses up one of the batch's attempts, or `NotCalled` for one that is retried without counting.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 from typing import Any, Final

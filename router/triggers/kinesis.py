@@ -5,8 +5,6 @@ from that stream to a function. A *consumer* reads the records through a *host*,
 A destination that was disabled, or whose table was deleted, stays a mapping until its stream is delivered or expired.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 from base64 import b64encode

@@ -3,8 +3,6 @@
 Streams go by name: some servers know no ARNs, and each emulator has its own account id.
 """
 
-from __future__ import annotations
-
 import re
 from base64 import b64encode
 from collections.abc import Sequence

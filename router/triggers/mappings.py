@@ -4,8 +4,6 @@ A *mapping* sends a table's stream to a Lambda function. Its row in the internal
 each shard. That row is written before the catalog record, and deleted after it.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 

@@ -5,8 +5,6 @@ lease, delivers. `consumer.term` is that period of ownership, or None. Routers l
 processes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Final
 

@@ -4,8 +4,6 @@ A *mapping* sends a table's stream to a function or to Kinesis. Its *consumer* r
 delivers them to a *sink*, but only while it holds the mapping's lease.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable
 from functools import partial

@@ -5,8 +5,6 @@ through a *host*, and delivers to a *sink*. The consumer of a `local` mapping is
 which have the function's code; the router is then only its host.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from functools import cached_property, lru_cache

@@ -5,8 +5,6 @@ progress regularly. A `local` mapping is delivered by a test or `trizone trigger
 `lambda_endpoint`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from typing import Final

@@ -5,8 +5,6 @@ a *shared* bucket. `reporter.py` sends its usage (`report`) to auto-admin, the c
 `follow`. That *budget* has the bucket's balance, and the *share* of it that this node may spend.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 

@@ -7,8 +7,6 @@ The gate also samples keys for the load reports to auto-admin, the control plane
 until its next sample. The gate subtracts from it directly, which saves a call on most requests.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from random import Random
 

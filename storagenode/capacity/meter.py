@@ -8,8 +8,6 @@ failure that it causes. A bucket admits requests once the time is past its `empt
 `meters.py` sets the buckets, and `throttles` if the table has any.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from random import Random
 from weakref import ref

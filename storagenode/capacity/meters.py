@@ -7,13 +7,10 @@ name, under which auto-admin, the control plane, grants each node a *share* of i
 A global index is stored as a table of its own, whose id is `index.table`.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from random import Random
-from typing import TypeAlias
 
 from trizone.cluster.catalog.record_map import differing
 from trizone.cluster.catalog.throttling import DEFAULT_POLICY, policy_of
@@ -29,7 +26,7 @@ from trizone.storagenode.capacity.gate import CapacityGate
 from trizone.storagenode.capacity.meter import PartitionMeter
 from trizone.storagenode.capacity.usage import Usage
 
-_Buckets: TypeAlias = dict[Bucket, storage_pb2.Failure]
+type _Buckets = dict[Bucket, storage_pb2.Failure]
 
 
 @dataclass(slots=True)

@@ -4,8 +4,6 @@ A weight is usually a request's capacity units. The sampler draws a random *gap*
 next sample. So most requests cost their caller (`gate.py`) only one subtraction.
 """
 
-from __future__ import annotations
-
 from math import expm1
 from random import Random
 from typing import Final

@@ -3,8 +3,6 @@
 A request is counted only on the replica that answers it. A write is counted when the leader evaluates it.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from trizone.dynamo.throttling import Cause, Direction

@@ -8,8 +8,6 @@ overload: it stops reading the stream instead.
 A *long read* is a Query, Scan, search or stream read that needs many steps, each of which reads one slice of rows.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from bisect import insort

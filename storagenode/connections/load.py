@@ -6,8 +6,6 @@ All backlogs of a node use one `ServingLoad`. It limits the memory of their queu
 loop between them, and slows background work, such as exports, while the cluster has clients.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

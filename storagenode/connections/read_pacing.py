@@ -5,8 +5,6 @@ queues the requests that cannot finish at once. It asks its `ReadPace` before ea
 on its next round. The rate is per read, so several scans together take a larger share of the core.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 SLICE_SECONDS: Final = 0.0008

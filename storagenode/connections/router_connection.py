@@ -4,8 +4,6 @@
 a `Responder`. Replies are encoded by hand as the fields of a `ReplyBatch`, which avoids copying large pages of items.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """A node's stream to auto-admin: it sends reports and receives the catalog. The node keeps serving without it."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Sequence

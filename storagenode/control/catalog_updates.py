@@ -4,8 +4,6 @@ The node's view of the catalog is a `Topology`. An update has the records that c
 records if that is 0. A *lazy* partition exists only in test clusters: it has no followers yet, and opens on first use.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Keeps the copy of the catalog on a node's disk (`catalog_copy.py`) up to date, without blocking the event loop."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 

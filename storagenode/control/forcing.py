@@ -1,7 +1,5 @@
 """Carries out the catalog's orders to make a replica its partition's only voter (`catalog/recoveries.py`)."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from typing import Final

@@ -4,8 +4,6 @@ Only auto-admin's first catalog update after a start can say so. A node that is 
 out, and so does one whose own copy of the catalog may be the newest.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

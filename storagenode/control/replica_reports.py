@@ -5,8 +5,6 @@ partition's existing items to a new global index, which is then *filled*. A *sea
 partition when it splits.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 import msgspec

@@ -4,8 +4,6 @@
 report, one with only the changed replicas, and a sign of life.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Mapping
 from typing import NamedTuple

@@ -7,8 +7,6 @@ has the content but not those. Even `cp` onto the old folder shows if the node h
 Auto-admin decides what the finding means (`autoadmin/catalog/copied_files.py`).
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 from typing import Final
 

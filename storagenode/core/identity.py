@@ -5,8 +5,6 @@ starts. Other processes remember the incarnation, and how often the node has flu
 has lost data (`trizone/replication/roll_call.py`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import threading

@@ -1,7 +1,5 @@
 """A node's load level, and the table that says from which level each job yields to clients, and how much."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from enum import Enum, IntEnum
 from functools import partial

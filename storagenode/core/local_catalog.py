@@ -1,7 +1,5 @@
 """Holds the newest catalog that a storage node knows. `storagenode/control/catalog_updates.py` keeps it current."""
 
-from __future__ import annotations
-
 from trizone.cluster.catalog.topology import Topology
 
 

@@ -1,7 +1,5 @@
 """The errors of a node's log, and how the node responds to each."""
 
-from __future__ import annotations
-
 
 class LogError(Exception):
     """Any failure of the node's log."""

@@ -8,8 +8,6 @@ A leader gives up its *backlog*, the unconfirmed rows, if its own table fills a 
 archiver then finds a gap. `readers.span.end` is the position at which a split *sealed* (closed) the partition, or 0.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import Counter, deque
 from contextlib import closing

@@ -7,8 +7,6 @@ which names some keys, and the destination's `Feed` then sends those items. `Fil
 `reader_loop.py` calls `step` repeatedly on the leader, and proposes each entry that it returns.
 """
 
-from __future__ import annotations
-
 from trizone.storagenode.feeds.feed import Feed
 from trizone.storagenode.replicas.verified_copy import VerificationTurns, VerifiedCopy
 from trizone.storagenode.state.changes.readers import Fill

@@ -4,8 +4,6 @@ The leader logs ordinary deletes. The streams ended with the table, so these hav
 leave tombstones, which go next. Compaction then returns the space to the disk.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable
 from contextlib import closing

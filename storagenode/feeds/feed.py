@@ -9,8 +9,6 @@ In each pass, `reader_loop.py` calls `wants`, `take`, `fill_step` and `send`, as
 *checkpoints*: it logs `confirmed` as the reader's new position. The loop proposes any log entry that a method returns.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from math import inf
 from typing import Final, NamedTuple

@@ -5,8 +5,6 @@ those rows to *consumers*: global indexes, other regions and streams. The first 
 constructors. Clients pull a stream themselves, so its consumer only trims old rows.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from functools import partial

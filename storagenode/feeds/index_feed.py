@@ -18,8 +18,6 @@ These rules ensure that a leader change neither loses nor duplicates a row:
   their new owners before any later row.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence, Set
 from dataclasses import dataclass, field
 from itertools import chain

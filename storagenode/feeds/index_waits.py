@@ -5,8 +5,6 @@ partition's leader (`propagation.py`) calls `add` for each request, and `check` 
 *position* is an index into the partition's log.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ A *change row* holds an item before and after a write. Each write to a store del
 left when a stream is discarded or a backlog ends, and the leader then proposes empty READ entries, which delete more.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable
 from typing import Final

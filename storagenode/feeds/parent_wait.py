@@ -8,8 +8,6 @@ The parent's replicas may be on other nodes by then, so the child's leader asks 
 waits for its own parent in the same way.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

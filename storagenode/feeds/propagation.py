@@ -9,8 +9,6 @@ sends sorted blocks instead (`block_fill`).
 a request are batched into the next one.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import closing

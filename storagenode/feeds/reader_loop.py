@@ -13,8 +13,6 @@ order. `readers.span` gives the positions at which a partition began as a child 
 An unforeseen error closes only its feed. After a pause, a new one resumes at the checkpoint, as on a new leader.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Iterable

@@ -9,8 +9,6 @@ when it returns.
 build the reply and send it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

@@ -5,8 +5,6 @@ its global indexes. It then takes no growing writes. A dead node's last verdict 
 a majority with room. Only a table that a live node blames gives up a *backlog*: the changes that wait for a reader.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Final
 

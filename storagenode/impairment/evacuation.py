@@ -5,8 +5,6 @@ A node is *impaired* if it is much slower than its peers, or its disk is hung or
 That needs the leader's last entries, so the leaders of a node with failing links `step_down` instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container
 from functools import partial
 from itertools import islice

@@ -8,8 +8,6 @@ probation. `monitor.py` calls `examine` twice a second with the node's *signs*: 
 network. Their `suspicions()` are the kinds of `SLOWNESS` whose signs are high enough for clients to notice.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 

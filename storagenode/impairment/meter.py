@@ -5,8 +5,6 @@ so that its leaders should move. The disk is timed by the log's flushes or, whil
 *probe*. The event loop is timed by how late the heartbeat timer fires, and links by the heartbeats' round trips.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from typing import Final, NamedTuple

@@ -7,8 +7,6 @@ file `room`. That also holds the tables' *ceilings*: the sizes from which they a
 The stores are measured when a good part of the slack may be gone, so a disk with ample space costs nothing.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

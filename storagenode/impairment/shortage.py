@@ -3,8 +3,6 @@
 A shortage moves no work, since the load would follow it to any other node. It is only shown to operators.
 """
 
-from __future__ import annotations
-
 from operator import sub
 from typing import Final, NamedTuple
 

@@ -4,8 +4,6 @@
 to decide whether the node is *impaired*, so that the partitions that it leads should move to other nodes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from math import inf
 from typing import Final, NamedTuple

@@ -8,8 +8,6 @@ down to its reserves, and still takes writes that add no data, such as deletes. 
 `out_of_space` in its log or its store, it takes no write at all.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import partial
 from typing import Final

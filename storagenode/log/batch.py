@@ -4,19 +4,17 @@
 same content, a *put*. After the flush, the puts update the log's in-memory index without any decoding.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
 from trizone.replication.messages import Entry
 from trizone.storagenode.log.records import frame_record
 
-EntryPut: TypeAlias = tuple[int, Sequence[Entry]]
-RecordPut: TypeAlias = tuple[int, int, int, int, bytes]
-Put: TypeAlias = EntryPut | RecordPut
+type EntryPut = tuple[int, Sequence[Entry]]
+type RecordPut = tuple[int, int, int, int, bytes]
+type Put = EntryPut | RecordPut
 """(partition, entries) for Raft entries, or (type, partition, a, b, payload) for any other record.
 
 `a` and `b` are two numbers whose meaning depends on the type, such as epoch and vote (`records.py`).

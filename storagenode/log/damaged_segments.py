@@ -4,8 +4,6 @@ The log is a series of numbered files, the *segments*, and is trimmed from its o
 segment matters. `snapshots/keeper.py` and `snapshots/trimmer.py` act on it.
 """
 
-from __future__ import annotations
-
 import logging
 
 from trizone.storagenode.core.log_errors import LogCorrupt

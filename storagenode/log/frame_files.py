@@ -8,8 +8,6 @@ Trimmed segments become *spares*, which are reused with their old bytes still in
 log go on when the disk is full. To get rid of old bytes, as after encrypting a table, the log starts a *fresh* segment.
 """
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_right
 from contextlib import suppress

@@ -12,8 +12,6 @@ page, which the kernel copies in one go), and a header with a bad body is either
 flush, or corruption.
 """
 
-from __future__ import annotations
-
 import struct
 from dataclasses import dataclass
 from typing import Final

@@ -10,8 +10,6 @@ The log may be as large as the node's data, so only the locations in its newest 
 *spilled* entries the index knows just the segment, whose summary has their locations (`frame_files.py`).
 """
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence

@@ -10,8 +10,6 @@ runs at a time, and `written` follows a `write` before the next one begins. `for
 between `written` and the next `write`.
 """
 
-from __future__ import annotations
-
 import threading
 from array import array
 from collections import Counter

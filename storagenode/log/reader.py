@@ -1,7 +1,5 @@
 """Reads the node's log off the event loop."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from trizone.cluster.runtime.executor import BlockingExecutor

@@ -29,8 +29,6 @@ bytes that it received into its log as they are. Checksums are the business of w
 (`frames.py`), or the connection. A number here never changes its meaning.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Sequence
 from typing import Final

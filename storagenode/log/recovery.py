@@ -18,8 +18,6 @@ Full segments are indexed from their summaries (`summary.py`), and damage in the
 holds after a power cut too: a summary has a checksum, and is written only once its segment is durable.
 """
 
-from __future__ import annotations
-
 import struct
 from array import array
 from dataclasses import dataclass, field

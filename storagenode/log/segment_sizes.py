@@ -4,8 +4,6 @@ The log holds at least the writes of the last `log_keep_seconds`, so its size st
 since a spare segment is the room for deletes on a full disk, and much data may need many of them.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from trizone.cluster.settings import FIRST_LOG_SEGMENT_BYTES

@@ -6,8 +6,6 @@ A *spare* is an allocated file that only needs renaming: a new one, or a trimmed
 *summary* file beside it, which spares recovery from reading the segment (`summary.py`).
 """
 
-from __future__ import annotations
-
 import errno
 import threading
 from contextlib import closing

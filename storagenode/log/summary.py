@@ -15,8 +15,6 @@ synced; one that is missing or damaged costs a reading of the segment. Integers 
     for each partition: the epoch u64 of the entry before its first one here, or 0. Up to 0.6.0 these were absent.
 """
 
-from __future__ import annotations
-
 import struct
 from array import array
 from bisect import bisect_left

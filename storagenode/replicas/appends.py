@@ -5,8 +5,6 @@ term. A `lowest` Append starts where the leader's log begins, and carries the me
 position up to which every live replica with items has the log.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

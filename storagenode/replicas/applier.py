@@ -8,8 +8,6 @@ A replica that calls `later` is *gathering*. Every `GATHER_SECONDS`, a *pass* mo
 writes go on to indexes, other regions or the archive.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator
 from itertools import islice

@@ -5,8 +5,6 @@ part small enough not to block the event loop for long. A read calls `flush_for`
 the store is large and none of them can affect that read.
 """
 
-from __future__ import annotations
-
 import sys
 from bisect import bisect
 from collections.abc import Awaitable, Callable, Sequence

@@ -1,7 +1,5 @@
 """Which tables this node and its peers blame for filling their disks (`space/growth.py`)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

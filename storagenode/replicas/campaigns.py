@@ -9,8 +9,6 @@ that arrives later does not take a replica out of the queue. Instead, `start_ele
 leader once the replica is admitted, and then start no election.
 """
 
-from __future__ import annotations
-
 import asyncio
 from math import inf
 

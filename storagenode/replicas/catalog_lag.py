@@ -5,14 +5,12 @@ while a peer's has moved on, the leader holds all of them up. It therefore hands
 back. While auto-admin reaches nobody, the catalogs stay equal and nothing moves. Pure.
 """
 
-from __future__ import annotations
-
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 LAG_AFTER_S: Final = 3.0
 """For how long the older of two catalogs must have stood still."""
 
-Position: TypeAlias = tuple[int, int]
+type Position = tuple[int, int]
 """A catalog's epoch and version."""
 
 

@@ -4,8 +4,6 @@ To the rest of the replica it is as if they had committed a little later: a lead
 so no read needs them. Whatever is in the apply queue can therefore be applied at any moment without a wait.
 """
 
-from __future__ import annotations
-
 import asyncio
 from bisect import bisect
 from collections import deque
@@ -30,7 +28,7 @@ NODE_BYTES_MAX: Final = 32 << 20
 """A follower takes no more entries while its oldest held one has waited for `LAG_MAX_S`, or for `BURST_S` with so many
 bytes behind it, or while the node holds this much. A leader's own writes in flight are bounded."""
 
-Release = Callable[[tuple[Entry, ...]], None]
+type Release = Callable[[tuple[Entry, ...]], None]
 
 
 class ApplyingReplica(Protocol):

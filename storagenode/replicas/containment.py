@@ -4,8 +4,6 @@ The work is never skipped: its loop, or `retrying`, begins it again from what th
 must stop the node (`error_log.py`) pass through.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager

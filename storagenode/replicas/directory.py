@@ -1,7 +1,5 @@
 """The replicas that are open on a node."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Any
 

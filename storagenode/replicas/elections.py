@@ -6,8 +6,6 @@ replica; such a leader is *misplaced*. A node may host thousands of partitions, 
 that a peer does not follow, and a *scan* of all leaders is rare.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 Each keeps up to 4 MB, which with a thousand tables and a zone down would be gigabytes. The log has them too.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable
 from typing import Final

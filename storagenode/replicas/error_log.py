@@ -1,7 +1,5 @@
 """Logs and counts a node's unforeseen errors, and tells them from those that must stop the node."""
 
-from __future__ import annotations
-
 import logging
 import os
 import traceback

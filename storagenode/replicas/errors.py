@@ -3,8 +3,6 @@
 An error in applying *halts* the replica. After any other, one kind of its work is *failing*, and is tried again.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from trizone.cluster.runtime.clock import Clock

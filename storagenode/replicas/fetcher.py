@@ -5,8 +5,6 @@ A leader keeps only recent entries in memory. For older ones, its Raft core give
 lane*, a separate stream that does not delay new writes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 

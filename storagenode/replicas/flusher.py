@@ -7,8 +7,6 @@ Between flushes, it also trims the log and refills the log's *reserve*, the disk
 A *probe* is a small sync that measures a disk on which nothing is flushed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable

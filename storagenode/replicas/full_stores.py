@@ -4,8 +4,6 @@ The replica's queue is paused meanwhile. A *checkpoint* keeps a store from reusi
 growing. The *ballast* is a file that reserves disk space for such emergencies. Either remedy takes a sync.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final, Protocol
 

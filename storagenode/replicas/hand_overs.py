@@ -5,8 +5,6 @@ when a replica cannot serve, and when the catalog prefers another leader. The po
 store items. `peers.lacks_state` says that one had no usable store when it last answered an append.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from trizone.cluster.catalog.topology import Topology

@@ -11,10 +11,8 @@ A repair rebuilds the store from a *source*: the replica's own checkpoint or sna
 `HostedReplica` passes each event to `step`. A log entry is named by its *epoch* (Raft term) and its *position* (index).
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -148,7 +146,7 @@ class Reached(NamedTuple):
     position: int
 
 
-Event: TypeAlias = Found | Blocked | NoSource | Rebuilt | Reached
+type Event = Found | Blocked | NoSource | Rebuilt | Reached
 
 
 def step(health: ReplicaHealth, event: Event) -> ReplicaHealth:

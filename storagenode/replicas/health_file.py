@@ -4,8 +4,6 @@
 object with each `ReplicaHealth` by replica id.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The kinds of a replica's work, and the record of an unforeseen error in one of them. Pure."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Reads committed entries that are not in memory from the node's log, as after a restart, so that they are applied."""
 
-from __future__ import annotations
-
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.storagenode.core.log_errors import LogCorrupt, LogTrimmed
 from trizone.storagenode.log.reader import EntryReader

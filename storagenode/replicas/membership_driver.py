@@ -8,8 +8,6 @@ Nothing changes during a split, which *seals* (closes) a partition and passes it
 replica lacks its encryption keys, so it stores its entries unapplied (*deferred*).
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

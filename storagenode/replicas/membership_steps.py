@@ -8,11 +8,9 @@ items, unlike a *full* one. `membership_driver.py` carries out the steps.
 Every decision starts from the newest record and the log, so a stale plan has no effect.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Final, TypeAlias
+from typing import Final
 
 from trizone.cluster.catalog.topology import Partition, PartitionState, ReplicaPlace
 from trizone.replication.changes import AddLearner, Change, Promote, RemoveLearner
@@ -56,7 +54,7 @@ class TransferLeadership:
     replica: int
 
 
-Step: TypeAlias = Change | TransferLeadership
+type Step = Change | TransferLeadership
 
 
 def is_settled(record: Partition, membership: Membership) -> bool:

@@ -4,8 +4,6 @@
 and caches the result. That service may be unreachable, or may *refuse* a key, as when its owner has disabled it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from typing import Final

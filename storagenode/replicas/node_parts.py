@@ -1,7 +1,5 @@
 """The lower layers of a node, on which the registry, snapshots, splits and upkeep are built."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

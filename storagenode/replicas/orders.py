@@ -4,8 +4,6 @@ A *place* is the catalog's record of a replica on a node. A *drop order* is auto
 partition's *founders* are the first voters of its Raft group, and an *epoch* is a Raft term.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from trizone.cluster.catalog.topology import Partition, PartitionState, ReplicaPlace, Topology

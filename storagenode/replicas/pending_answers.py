@@ -4,14 +4,12 @@ A leader decides a write's outcome when it proposes the entry, but may reveal it
 `HostedReplica` has one `PendingAnswers`. A position is an entry's index in the partition's log.
 """
 
-from __future__ import annotations
-
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.storagenode.state.writes.decisions import Result
 
-WriteResult: TypeAlias = Result | storage_pb2.Failure
+type WriteResult = Result | storage_pb2.Failure
 
 
 class WriteResponder(Protocol):

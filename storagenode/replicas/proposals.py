@@ -4,8 +4,6 @@ The writes of one message are added to `payloads`, and then proposed together. T
 the same way, whenever the catalog has a newer one than the state machine.
 """
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from trizone.cluster.catalog.recoveries import AHEAD

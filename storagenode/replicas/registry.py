@@ -14,8 +14,6 @@ The start calls `recover` for each replica in the log, and catalog updates call 
 `_changing` has the partitions that are being opened or dropped. Further orders for them wait until `_changed`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Iterable

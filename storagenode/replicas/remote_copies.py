@@ -5,8 +5,6 @@ gets a new verification, and tells by the source in each reply whether that cove
 no turns, since the processes that ask limit how many jobs they run.
 """
 
-from __future__ import annotations
-
 import asyncio
 from math import inf
 from typing import Final

@@ -11,8 +11,6 @@ only in a unanimous election. So the node ends the doubt when it stops waiting f
 `peers.py` exchanges the counts with other nodes. This module asks auto-admin, and ends the wait.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from contextlib import suppress

@@ -3,8 +3,6 @@
 A split *seals* (closes) a partition and passes its rows to two *children*. `storagenode/splits/` takes the steps.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 

@@ -4,8 +4,6 @@ A replica can be in several states at once, and a healthy one is in none. It log
 Callers ask `HostedReplica.allows`, or `begin_use` if their work spans an `await`.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum, auto
 from typing import Final
 

@@ -7,8 +7,6 @@ overtakes it within the delay, and is then sent to first.
 The node's replica events (storagenode/events.py) call `wake` whenever a leader has entries for a follower.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

@@ -3,8 +3,6 @@
 Such work is not cancelled, because its threads may still use the store. It asks its handle after each `await`.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple, Protocol
 
 from trizone.storagenode.replicas.states import StorePurpose

@@ -5,8 +5,6 @@ count. The check proves nothing about another file, or about what another leader
 which names one file in one term, and a job that finds another source goes back to its last verified item.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from functools import partial

@@ -5,8 +5,6 @@ to its heartbeats (*beats*), and asks its peers for theirs to compare. Beats als
 so that background work on its peers can yield. An *examination* is the node's periodic check of itself.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from trizone.cluster.wire import node_pb2, replication_pb2

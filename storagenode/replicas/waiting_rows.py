@@ -4,11 +4,9 @@ An entry is *confined* if it changes nothing that a get or query sees, except th
 in local indexes. Every other entry, known or not, counts as affecting all reads.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, insort
 from collections.abc import Iterable, Sequence
-from typing import Final, TypeAlias
+from typing import Final
 
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.keys import HASH_SIZE, prefix_end
@@ -17,7 +15,7 @@ from trizone.storagenode.state.commands import codec, indexes, writes
 from trizone.storagenode.state.commands.encrypted import ENCRYPTED, decrypt_payload
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
 
-Read: TypeAlias = storage_pb2.Request | list[bytes]
+type Read = storage_pb2.Request | list[bytes]
 """A request, or the row keys of several gets."""
 
 _CONFINED: Final = frozenset(

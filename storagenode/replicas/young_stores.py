@@ -4,8 +4,6 @@ A new replica's store begins in memory, which makes short-lived tables cheap. It
 are in the node's log. `registry.py` calls `add` for each such replica.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

@@ -5,8 +5,6 @@ A link is *broken* if one process cannot reach a storage node. A router may then
 peers and to auto-admin that probes show to be narrow or lossy count too.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from trizone.cluster.identity.leader_contact import LeaderContact

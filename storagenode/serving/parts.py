@@ -9,18 +9,15 @@ remaining calls are queued for a later decision. How the parts are answered depe
 - Any other request has one call, and so one part.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import TypeAlias
 
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.storagenode.connections.router_connection import Responder
 from trizone.storagenode.replicas.pending_answers import WriteResult
 from trizone.storagenode.state.writes.results import result_at
 
-Defer: TypeAlias = Callable[[Responder], None]
+type Defer = Callable[[Responder], None]
 """Queues the calls of a responder in the backlog, from which they come back for their own decision."""
 
 

@@ -4,8 +4,6 @@ Messages stay unchanged, with their ids and deadlines. Each direction holds one 
 back-pressure reaches the caller. The onward stream is always direct, which rules out loops.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from functools import partial

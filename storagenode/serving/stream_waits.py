@@ -4,8 +4,6 @@ A held read is answered when the partition has a new record for it, or else when
 where the shard stands; the consumer then reads the records with an ordinary request.
 """
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 from functools import partial

@@ -6,8 +6,6 @@ threads. `VectorSearches` holds what all searches share, and `SearchRun` is one 
 thread imports it when the first search arrives.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Sequence

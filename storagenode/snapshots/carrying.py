@@ -6,8 +6,6 @@ All entries that it needs are *carried* forward in one frame, which a crash leav
 No later record is written before that frame, so it must fit on the disk for certain.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Moves a store's copy into a snapshot file, chunk by chunk, and has the store's pages fetched ahead of the copy."""
 
-from __future__ import annotations
-
 from math import inf
 from mmap import PAGESIZE
 from typing import Final

@@ -5,8 +5,6 @@ disk, and it can replace the store only after a round in which the replica has a
 are held for their pages (`replicas/cold_commits.py`) pass through here, so a store in memory is not slowed.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from math import inf

@@ -11,8 +11,6 @@ A small store's snapshot tells its compact size. A large one has none, so a samp
 Its snapshot can take many minutes, in which each write grows the file, so the compaction is given up at a limit.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 from contextlib import closing

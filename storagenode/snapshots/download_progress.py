@@ -1,7 +1,5 @@
 """Follows one download of a snapshot, so that auto-admin can tell a slow copy from one that stands still. Pure."""
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Final
 

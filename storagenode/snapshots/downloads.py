@@ -5,8 +5,6 @@ with `close` if it is cancelled. A peer's snapshot was verified when it was take
 pinned file was not. Its pages are checked as they arrive, before LMDB sees any, and go to the new store at once.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from dataclasses import replace

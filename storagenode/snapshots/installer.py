@@ -14,8 +14,6 @@ stay until the new one is in place. Only if `health.snapshot_is_useless` (the sn
 diverged from its peers) are they deleted before the download.
 """
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import logging

@@ -9,8 +9,6 @@ than it writes (`_paying`). A replica *pins* the oldest segment with entries tha
 A large store's checkpoint takes the place of these snapshots (`bases.py`), so it gets one only on request.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from math import inf

@@ -5,8 +5,6 @@ No page is reused under a pin, so each put adds about 2 pages if many share a co
 writes into fewer commits. At the *limit* the pin ends.
 """
 
-from __future__ import annotations
-
 import asyncio
 from math import inf
 from typing import Final

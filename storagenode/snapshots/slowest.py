@@ -4,8 +4,6 @@ Followers keep those entries too (`trimming`), so whichever replica leads next c
 store is rebuilt quickly, and costs nothing here.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Assembles the parts that take, send and install snapshots, and trim the log."""
 
-from __future__ import annotations
-
 from trizone.cluster.runtime.pace import Pace
 from trizone.cluster.settings import DEFAULT_SNAPSHOT_BYTES_PER_SECOND
 from trizone.storagenode.core.load_level import NodeJob

@@ -13,8 +13,6 @@ An open transfer *pins* the log: the `trimmer` keeps the entries after the snaps
 A large replica sends its store's file instead, if the peer understands that (`file_source.py`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -7,8 +7,6 @@ The fuller the log, the less is kept. `KEEP_FOR_ALL` and `KEEP_FOR_LIVE` are the
 stay for all followers and for live ones. A *log replica* votes and stores the log, but has no items.
 """
 
-from __future__ import annotations
-
 import sys
 from functools import partial
 from typing import Final

@@ -19,8 +19,6 @@ a constant to the bytes written for each byte put, whatever the size and number 
 about as large as the stores, and its bound grows with them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 

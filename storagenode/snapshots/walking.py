@@ -5,8 +5,6 @@ sums them, and `require_intact` then compares that sum with the store's own. A w
 row, and `void` if it cannot go on, as when the store was replaced. Snapshots, repairs and the scrub use it.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Final
 

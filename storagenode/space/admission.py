@@ -1,7 +1,5 @@
 """Which writes a leader accepts while its node, or a follower's, is short of space."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from trizone.cluster import ledger

@@ -5,8 +5,6 @@ node then refuses writes that add data. The *trash* holds the stores of dropped 
 file that only occupies space, and is shrunk in pieces for writes that must succeed; `held` is its present size.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Callable

@@ -9,8 +9,6 @@ beyond a store's *peak*, its greatest size so far, count as growth. So a store's
 that merely varies is no growth.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

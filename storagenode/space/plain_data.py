@@ -4,8 +4,6 @@ The marker file `encrypted` says that it holds none. Whoever sees or writes plai
 remove the marker first. `upkeep/encrypting.py` calls `record_gone` once it has removed every plain copy.
 """
 
-from __future__ import annotations
-
 import threading
 from contextlib import suppress
 from functools import partial

@@ -4,8 +4,6 @@ Files are counted as `du` counts them. A store's pages in use are divided by the
 (`storage/range_shares.py`). Rows are sorted by kind, and change rows by position, so each range has one kind.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping

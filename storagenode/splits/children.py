@@ -11,8 +11,6 @@ the child on the sealing leader's node, so that one leads without an election.
 makes the copied halves the children's stores.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import AbstractAsyncContextManager
 from functools import partial

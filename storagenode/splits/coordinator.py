@@ -11,8 +11,6 @@
 A row key begins with the hash of its partition key. So a cut that is longer than a hash divides an item collection.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from dataclasses import replace

@@ -8,8 +8,6 @@ distance from the middle, as a share of all bytes.
 The leader (`coordinator.py`) calls `step` until it returns True, and then reads `cut`.
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 from typing import Final
 

@@ -8,8 +8,6 @@ A caller enters `LiveCopies.open`, calls `advance` until `rows.complete`, and th
 wants to put in place. Two limits slow the steps: `pace` in bytes per second, and `share` as a part of the node's time.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import asynccontextmanager, suppress

@@ -5,8 +5,6 @@
 request without a plan only asks for its state.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from typing import Final

@@ -10,8 +10,6 @@ Every step follows from the replica's state. Copying before the seal only shorte
 or lost its copies takes the same steps later.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable

@@ -5,8 +5,6 @@ Peer/Split calls. A call with a cut starts a `Participant`, which copies the rep
 leader *seals* (closes) the parent, and the participant *endows* the children: the copies become their stores.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

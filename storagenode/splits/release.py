@@ -8,8 +8,6 @@ those rows and its metadata. `lineage.released_at` is the log position at which 
 the result of `secure` in `parent.splitting.children_durable`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from typing import Final

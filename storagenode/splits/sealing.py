@@ -7,8 +7,6 @@ then refused. By that time the refusal names the children, so the router's retry
 An *epoch* is a Raft term, the *founders* are the children's first voters, and the *cut* is the key that divides them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Assembles a node's parts in splits: the leader's coordinator, and each replica's participant."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from trizone.storagenode.core.load_level import NodeJob

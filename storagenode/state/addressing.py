@@ -4,8 +4,6 @@ A router with an outdated catalog may send a request to a partition that has spl
 check before a request is served, and the *refusal* makes the router retry elsewhere.
 """
 
-from __future__ import annotations
-
 from trizone.cluster.key_range import KeyRange, Split
 from trizone.cluster.requests.call import reads_changes
 from trizone.cluster.requests.kinds import kind_of

@@ -11,8 +11,6 @@ hybrid logical timestamp, and a *mark* is a transaction's lock on an item. A par
 An *operation id* identifies a write across retries, and a *tagged id* identifies its first attempt.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable
 from functools import partial

@@ -7,8 +7,6 @@ whatever this partition relies on, it can prove to a region that has lost it. `r
 There is one named row for each origin number and remote partition, with its latest terms.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import closing
 from typing import Final

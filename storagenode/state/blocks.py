@@ -8,8 +8,6 @@ that a block of it has carried, and a block with a lower one is refused. Blocks 
 so their order does not matter. Fences are named rows, which the children of a split inherit.
 """
 
-from __future__ import annotations
-
 import struct
 from bisect import bisect
 from contextlib import closing

@@ -14,8 +14,6 @@ Layout, little endian, after one byte of format version and one byte of command 
 The named row "clock" holds `ClockHistory` in MessagePack. It is not written before `Feature.AGREED_TIME` is enabled.
 """
 
-from __future__ import annotations
-
 import struct
 from typing import Final
 

@@ -13,8 +13,6 @@ looked at (2), that key, number of items (4), then length (2) and bytes of the r
 goes.
 """
 
-from __future__ import annotations
-
 import struct
 import sys
 from collections.abc import Callable, Sequence

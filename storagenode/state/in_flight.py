@@ -4,8 +4,6 @@ A Raft leader evaluates the next write before earlier log entries have reached i
 maps first, and only then in the store. A *position* is an entry's index in the log.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 

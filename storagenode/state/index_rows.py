@@ -9,8 +9,6 @@ to `decide` is in this partition's own. The leader calls `decide`, after which t
 entry is committed, every replica calls `add_rows`, and then `applied`.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Mapping
 from typing import Final

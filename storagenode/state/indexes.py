@@ -8,8 +8,6 @@ The leader also uses `IndexEntries` for global and vector indexes, but only to c
 of that key, with which every row key begins.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

@@ -9,8 +9,6 @@ a deleted item in a *tombstone*. A request is *brief* if no client has asked for
 and vector indexes is then computed only if the table is throttled.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import repeat
 

@@ -9,8 +9,6 @@ that entry on, no row that a child inherits changes, so the children can be deri
 Named rows do change, and the seal saves a copy of them.
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 from typing import Final
 

@@ -12,8 +12,6 @@ arrive, `upkeep/locking.py` calls `replay_some` until nothing is left, and then 
 A replica that an unforeseen error has halted keeps its entries in the same way (`upkeep/halts.py`).
 """
 
-from __future__ import annotations
-
 import dataclasses
 import struct
 from collections.abc import Sequence

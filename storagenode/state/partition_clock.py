@@ -9,8 +9,6 @@ says that some item may have a stamp above this clock. `floor` is the highest st
 deleted item) that has been removed here, and that another region may still hold.
 """
 
-from __future__ import annotations
-
 from trizone.dynamo.codec import make_stamp
 from trizone.storagenode.state.clock_history import ClockHistory, encode_floor, encode_rewind, load_history
 from trizone.storagenode.storage.store import Applied, StoreRows

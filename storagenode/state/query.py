@@ -7,8 +7,6 @@ makes reads stale.
 Index entries change atomically with their items, so index reads are as consistent as table reads.
 """
 
-from __future__ import annotations
-
 import sys
 from contextlib import closing
 from dataclasses import dataclass, field

@@ -6,8 +6,6 @@ rises when tombstones are deleted without waiting for an absent region.
 The HORIZON entry has one byte of format version, one byte of command, and the stamp (8, little endian).
 """
 
-from __future__ import annotations
-
 import struct
 from dataclasses import dataclass
 from typing import Final

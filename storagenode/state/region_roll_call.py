@@ -5,8 +5,6 @@ name, it *went back*, as when it was restored from a copy. Until it has passed, 
 nor takes from it, nor lets it compare. The results are kept in memory, and hold for one Raft epoch.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

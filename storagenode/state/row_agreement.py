@@ -5,8 +5,6 @@ that are close together thus always share a position, and idle ones share their 
 (`upkeep/scrub.py`) collects the `known` checksums of all replicas, and passes them to `judge`.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple

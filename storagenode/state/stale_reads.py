@@ -4,8 +4,6 @@ Each write to a store first saves the rows that it replaces. A read sees the sto
 seconds undone. Replication, conditions and strongly consistent reads are not affected.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections import deque
 from collections.abc import Callable, Generator

@@ -9,8 +9,6 @@ A split ends the parent's history with one more term, and both children inherit 
 The TERM entry has one byte of format version, one byte of command, and the id (8, little endian).
 """
 
-from __future__ import annotations
-
 import struct
 from dataclasses import dataclass
 from hashlib import blake2b

@@ -4,8 +4,6 @@ A starting node can tell that its log is lost if it finds stores but no log. But
 first. `LmdbStores` therefore lists it here, and counts it among the existing ones.
 """
 
-from __future__ import annotations
-
 import struct
 from contextlib import closing
 from typing import Final

@@ -1,7 +1,5 @@
 """Loads and saves a node's copy of the catalog, which lets nodes and routers start while every auto-admin is down."""
 
-from __future__ import annotations
-
 from google.protobuf.message import DecodeError
 
 from trizone.cluster.catalog import convert

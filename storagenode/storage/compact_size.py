@@ -5,8 +5,6 @@ rows of evenly spaced leaves in the same way. A leaf stands for as many as the p
 does not matter how full those are. `lmdb_pages.py` describes the pages.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cache
 from typing import Final

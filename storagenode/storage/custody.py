@@ -10,13 +10,11 @@ other copy. Two rules follow (docs/developing/decisions/0045-one-copy.md):
 A *suspect* is a kept store that must be verified before it is used. An empty *stand-in* holds its place meanwhile.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 from functools import partial
 from operator import call
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.replication.replica import Replica
@@ -26,9 +24,9 @@ from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.storage.stop_files import LastStop
 from trizone.storagenode.storage.store import Store, StoreBroken, StoreError, Stores
 
-Ids: TypeAlias = tuple[int, int]
+type Ids = tuple[int, int]
 """The ids of a partition and of its replica on this node."""
-Write: TypeAlias = Callable[[Callable[[], None]], None]
+type Write = Callable[[Callable[[], None]], None]
 """Runs a write, and finds room for it on a full disk."""
 
 _log = logging.getLogger(__name__)

@@ -10,8 +10,6 @@ read verify its neighbours, and a job a whole store, without inflating them. Str
 nothing may compare them.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from isal.isal_zlib import compress, decompress, decompressobj, error

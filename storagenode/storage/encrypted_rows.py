@@ -11,12 +11,10 @@ The row `layout.ENCRYPTION_KEY` marks such a store. It holds an envelope of the 
 guess at an item, and then a CRC-32 and the `KeyRecord` as JSON. So every copy of a store names the keys that open it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Iterable
 from contextlib import closing
 from itertools import islice
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
@@ -31,7 +29,7 @@ ENCRYPTED_KINDS: Final = frozenset(layout.ITEM + layout.LOCAL_INDEX + layout.CHA
 UNREADABLE: Final = bytes((codec.VERSION,)).ljust(codec.HEADER_SIZE, b"\xff")
 """Stands for a value that does not decrypt. It fails the checksum of every kind, as a damaged plain row does."""
 
-ItemPage: TypeAlias = tuple[bytes, list[bytes], int]
+type ItemPage = tuple[bytes, list[bytes], int]
 """The whole key of the last row, the items' JSON, and the sum of their sizes."""
 
 _SUM_BYTES: Final = 16

@@ -7,8 +7,6 @@ Integers are little-endian. All bytes outside the spans are zeros: free pages, a
 keep the bytes of deleted rows. The tail of an overflow run does not, since LMDB clears it.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -4,17 +4,15 @@ An older store is migrated when it is opened. A newer store is left untouched an
 mean discarding data.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable, Iterable, Iterator
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import OperationIdRow, StoreBroken, StoreError
 
-Rows: TypeAlias = Iterable[tuple[bytes, bytes]]
-Changes: TypeAlias = Iterator[tuple[bytes, bytes | None]]
+type Rows = Iterable[tuple[bytes, bytes]]
+type Changes = Iterator[tuple[bytes, bytes | None]]
 """Full store keys and their new values; None deletes the row."""
 
 _OWNER: Final = struct.Struct(">QQ")

@@ -1,7 +1,5 @@
 """Decides which stores are *large*. Those are worth work that small ones, as in tests, must not pay for. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final, NamedTuple
 

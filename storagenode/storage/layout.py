@@ -9,8 +9,6 @@ item before and after a write, a *mark* is a transaction's lock, and an *operati
 retries. A *tally* is a checksum over a small group of rows. A partition is *sealed* once it has split.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator
 from typing import Final

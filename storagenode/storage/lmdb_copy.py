@@ -14,14 +14,12 @@ Neither form has checksums; the snapshot's manifest does. Both ends handle whole
 for each row only where a large store deflates those that are still plain.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable
 from compression import zstd
 from itertools import islice
 from operator import lt
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
@@ -35,7 +33,7 @@ BLOCK_ROWS: Final = 32
 """Few enough that a block of the largest items takes little memory."""
 BUFFER_BYTES: Final = 256 << 10
 
-Convert: TypeAlias = Callable[[list[Row]], list[Row]]
+type Convert = Callable[[list[Row]], list[Row]]
 """Gives the rows of a block another stored form, in the copy's thread."""
 
 _SIZES: Final = struct.Struct("<II")

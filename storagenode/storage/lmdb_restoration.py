@@ -7,8 +7,6 @@ are, or *packed* rows, which are inserted into a new environment.
 A *checkpoint* is the synced state to which a store returns after a power cut. A store without one is then discarded.
 """
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from collections.abc import Callable, Sequence

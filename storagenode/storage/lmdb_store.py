@@ -10,8 +10,6 @@ complete (`integrity.tallies`). The *row sum* covers the replicated rows, and a 
 (`row_sums`). Every write updates the tallies and the sum in the same transaction.
 """
 
-from __future__ import annotations
-
 import copy
 import threading
 from collections.abc import Callable, Generator

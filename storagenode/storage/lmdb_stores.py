@@ -5,8 +5,6 @@ so that a restart can check them against the log. A replacement is built in a *s
 place. A *checkpoint* is the synced state to which a store returns after a power cut.
 """
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Runs the slices of the walks over one LMDB store. `row_sums.py` and `integrity/file_walk.py` say what they do."""
 
-from __future__ import annotations
-
 import os
 import threading
 from collections.abc import Callable, Iterable, Iterator

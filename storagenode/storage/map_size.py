@@ -4,8 +4,6 @@ A process has 128 TiB of address space and a node may hold thousands of stores, 
 its file. A resize ends every open read. It therefore becomes due long before the map is full, and can wait for them.
 """
 
-from __future__ import annotations
-
 import mmap
 from typing import Final
 

@@ -4,8 +4,6 @@ Creating and removing an environment costs more than all requests to a small tab
 everything that is in here.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import suppress

@@ -5,8 +5,6 @@ It implements `store.Store`, and mirrors `lmdb_store.py`. A *whole key* begins w
 find damage (`row_sums.py`). A `frozen` walk sees the rows of one moment, and a `void` one was cancelled.
 """
 
-from __future__ import annotations
-
 import struct
 from bisect import bisect_left, insort
 from collections.abc import Callable, Generator

@@ -4,8 +4,6 @@ A read transaction *pins* the state, so that none of its pages is reused. Only t
 under the reader, and it takes neither from the file. Every page that the store writes meanwhile is a new one.
 """
 
-from __future__ import annotations
-
 import errno
 import weakref
 from array import array

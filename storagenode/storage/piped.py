@@ -1,7 +1,5 @@
 """Turns a function that writes to a file descriptor into a stream that the caller reads at its own pace."""
 
-from __future__ import annotations
-
 import os
 import threading
 from collections.abc import Callable

@@ -8,8 +8,6 @@ if each of its writes is passed to `mirror`. The targets then always equal the s
 If the targets deflate, deflated rows are copied as they are, and count with that size.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
 from typing import Final, NamedTuple
@@ -34,7 +32,7 @@ KEYED: Final = frozenset(layout.ROW_KEY_OFFSETS)
 _FIRST: Final = layout.meta_key(b"")
 """The rows before this key describe the store itself."""
 _END: Final = b"\xff"
-_Row = tuple[bytes, bytes | None]
+type _Row = tuple[bytes, bytes | None]
 
 
 class SourceDamaged(StoreError):  # noqa: N818

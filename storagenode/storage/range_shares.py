@@ -5,8 +5,6 @@ lie within one range, and are sampled: a leaf stands for as many as the product 
 scaled to the tree's own counts of pages. `lmdb_pages.py` describes the pages.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Sequence

@@ -5,8 +5,6 @@ row sums, sizes and capacity units. Only tallies, snapshots and the file itself 
 copy passes deflated ones on.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from contextlib import closing, suppress
 from itertools import islice

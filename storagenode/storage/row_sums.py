@@ -12,8 +12,6 @@ the full scan, which `integrity/file_walk.py` makes in the order of the file. A 
 kind of row (`layout.py`). A *locked* replica lacks its encryption keys, and stores log entries unapplied (*deferred*).
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Generator, Iterable, Iterator
 from contextlib import closing
@@ -21,7 +19,7 @@ from dataclasses import dataclass
 from hashlib import blake2b
 from itertools import chain, islice
 from math import inf
-from typing import Final, NamedTuple, Protocol, TypeAlias
+from typing import Final, NamedTuple, Protocol
 from weakref import WeakSet
 
 from trizone.dynamo import codec
@@ -50,9 +48,9 @@ SLICE_BYTES_MAX: Final = 4 << 20
 _ALL_LOW: Final = b"\x00"
 _ALL_HIGH: Final = b"\xff" * 8
 
-KeyRange: TypeAlias = tuple[bytes, bytes]
+type KeyRange = tuple[bytes, bytes]
 """The whole keys with low <= key < high."""
-Moved: TypeAlias = list[tuple[bytes, int]]
+type Moved = list[tuple[bytes, int]]
 """(whole key, by how much the sum changes) of the rows that a write changed.
 
 While a walk runs, it also has the changes of the tallies' balance. They are multiples of `MODULUS`.

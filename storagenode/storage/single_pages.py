@@ -5,8 +5,6 @@ writes new pages together and later rewrites single ones, which nearly doubles c
 that a file grows into is therefore first put into the cache as single pages.
 """
 
-from __future__ import annotations
-
 import mmap
 import os
 from contextlib import closing, suppress

@@ -12,8 +12,6 @@ All calls except `newest` block. A partition has one snapshot writer at a time. 
 one may disappear just before it is read.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 from dataclasses import dataclass, replace

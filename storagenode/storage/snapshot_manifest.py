@@ -10,8 +10,6 @@ still names that node's replica. The data is a separate file with a copy of the 
 Raft's index, term and set of replicas at that state.
 """
 
-from __future__ import annotations
-
 import struct
 from dataclasses import dataclass
 from typing import Final

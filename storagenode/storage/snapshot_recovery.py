@@ -4,8 +4,6 @@ The *core* is the Raft implementation in `trizone.replication`. A *position* is 
 term. A *span* is (epoch, its first position). The membership at position 0 is the one that the partition began with.
 """
 
-from __future__ import annotations
-
 import logging
 
 from trizone.replication.log import LogSummary

@@ -16,8 +16,6 @@ against the stores. Each run follows this order:
 5. Sync every environment, and call `record_clean` only if all succeeded.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import Final
 

@@ -8,8 +8,6 @@ A store is one sorted map. An item is addressed by its *row key*; a *whole key* 
 power cut. An *operation id* identifies a write across retries. An *envelope* is an authenticated ciphertext.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Generator, Sequence
 from typing import Final, NamedTuple, Protocol

@@ -1,7 +1,5 @@
 """The stores of dropped replicas. They are kept for a day, unless the node needs their space."""
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Callable

@@ -5,8 +5,6 @@ and a *stamp* a hybrid logical timestamp. An *operation id* identifies a write a
 item before and after a write, until all *readers*, such as indexes and streams, have passed it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple

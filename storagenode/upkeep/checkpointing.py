@@ -10,8 +10,6 @@ Between checkpoints, it writes back the pages of stores that a bulk load fills, 
 at once. Other stores are left alone, since clients may soon write the same pages again.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@ A measurement lists the folder in a thread, and reads a few pages of stores that
 both into bytes by table and kind.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import defaultdict

@@ -9,8 +9,6 @@ only on a node with a key service. Whoever sees some calls `found`, which raises
 clean-up start over. `record_gone` saves that the clean-up is complete.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from functools import partial

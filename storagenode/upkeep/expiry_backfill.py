@@ -5,8 +5,6 @@ entries index their items at once, but the log records a round's progress only w
 leader therefore reads again whatever this one may have missed.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from trizone.storagenode.replicas.hosted import HostedReplica

@@ -8,8 +8,6 @@ A leader that serves beyond the entry proves that the error was this replica's o
 snapshot for its one rebuild, so no copy is replaced when all replicas halt.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

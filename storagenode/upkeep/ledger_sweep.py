@@ -8,8 +8,6 @@ A committed row may go only once no partition holds a mark of its attempt: recov
 steady load one row expires for every transaction, so a slice of rows shares its calls and log entries.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

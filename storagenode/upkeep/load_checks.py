@@ -4,8 +4,6 @@ The job repeats its Node/Verify call until the reply says `has_ended`. That only
 damage is not reported to the job, but starts the replica's repair. A replica is skipped if its state forbids a check.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import closing
 from functools import partial

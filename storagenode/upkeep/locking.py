@@ -11,8 +11,6 @@ be *missing* on this node alone, so another replica should lead. If they are *re
 An unforeseen error locks a replica as well: for a moment after deciding a write, and for good if it halts (`halts.py`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from typing import Final

@@ -5,8 +5,6 @@ that share those tables. If one of them is past its own start, the region has be
 restart. Otherwise the start lasts `START_S` longer. An older release always counts as past its start.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

@@ -6,8 +6,6 @@ from the disk and verified. The replica then applies its log again. This heals a
 from a failed sync, a damaged lock file or bad memory. `repair.py` asks a peer only if it fails.
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import suppress
 from functools import partial

@@ -7,8 +7,6 @@ During the repair, the replica serves nothing and hands over leadership. The old
 verified, so no data is discarded if all replicas turn out to be damaged.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from bisect import bisect_right

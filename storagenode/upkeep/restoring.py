@@ -5,8 +5,6 @@ replicas as *postponed*. Such a replica logs and votes, but neither campaigns no
 its own has been tried. The node runs `restore_postponed` once, in the background.
 """
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 

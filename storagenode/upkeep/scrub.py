@@ -6,8 +6,6 @@ It also reads the log's full segments. Leaders compare their replicas' sums at c
 two of three outvote the third. `repair` fixes the damage.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Iterable
@@ -58,7 +56,7 @@ LOCKED_RETRY_INTERVAL_S: Final = 2.0
 ROUND_PAUSE_MIN_S: Final = 0.1
 
 _log = logging.getLogger(__name__)
-_Sums = dict[int, dict[int, int]]
+type _Sums = dict[int, dict[int, int]]
 """Replica id → log position → the sum of its rows at that position."""
 
 

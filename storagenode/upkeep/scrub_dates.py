@@ -4,8 +4,6 @@ The file has a CRC-32, and then a JSON object with each `ScrubDate` by replica i
 order decides whose turn it is, so a clock that jumps affects only the ages.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterable
 from contextlib import suppress

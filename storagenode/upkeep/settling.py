@@ -8,8 +8,6 @@ A leader scans its partition's marks. Those old enough to suggest a dead coordin
 affect latency, not safety. The same pass advances `ledger_sweep`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Coroutine

@@ -10,8 +10,6 @@ ordinary log entry, flagged as written by the service.
 that the replica is a serving leader that no split is closing. Both can change at any `await`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """Assembles a node's background work."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

@@ -8,8 +8,6 @@ Rows are only appended, and a full matrix is replaced rather than changed. So an
 without a lock while the block follows writes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 

@@ -6,8 +6,6 @@ replica's `ReplicaBlocks`, adds the missing ones, and reports each use to `Vecto
 A write only marks its key as stale; the next search reads the row. Nothing here is ever stored.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right, insort
 from collections import OrderedDict
 from collections.abc import Callable

@@ -5,8 +5,6 @@ A vector search calls `Ranking.add` with the winners of each range of keys, and 
 then, from `searched_size` on, the JSON of its other attributes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from math import inf
 from typing import Final

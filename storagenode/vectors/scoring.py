@@ -8,12 +8,10 @@ these bounds cannot rule out are computed in 64 bits. So the result does not dep
 how rows are divided among blocks and partitions.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import accumulate
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
@@ -21,9 +19,9 @@ from numpy.typing import NDArray
 from trizone.dynamo.table import Distance
 from trizone.storagenode.vectors.blocks import BlockView
 
-Rank: TypeAlias = tuple[float, bytes]
+type Rank = tuple[float, bytes]
 """A distance, of which the lowest is best, and the row key that breaks ties."""
-_Doubles: TypeAlias = NDArray[np.float64]
+type _Doubles = NDArray[np.float64]
 
 EXACT_ROWS: Final = 128
 """Computed in 64 bits at a time."""

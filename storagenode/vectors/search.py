@@ -8,8 +8,6 @@ On the event loop, `next_round` brings blocks up to date in short steps. Other t
 `take` then reads the winners as they were when the round began. So each round is exact for one moment.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from functools import partial

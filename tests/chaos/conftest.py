@@ -1,7 +1,5 @@
 """`--report DIR`, and a summary of what was measured at the end of the output."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

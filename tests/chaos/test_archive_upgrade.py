@@ -1,7 +1,5 @@
 """Backups, recovery windows and running jobs through a rolling upgrade."""
 
-from __future__ import annotations
-
 import json
 from functools import partial
 from pathlib import Path

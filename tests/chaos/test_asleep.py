@@ -1,7 +1,5 @@
 """A leader that slept past its lease is asked directly, as by a router that knows nothing newer: it says no."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

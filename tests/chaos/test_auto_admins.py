@@ -1,7 +1,5 @@
 """Auto-admin's members are killed and lose their disks while tables are made; then a router starts without them."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A backfill runs beside a client that updates and deletes, while it and a node are killed and a partition splits."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import subprocess

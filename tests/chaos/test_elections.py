@@ -1,7 +1,5 @@
 """Without faults nobody is elected, however busy the cluster is."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from pathlib import Path

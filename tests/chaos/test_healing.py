@@ -1,7 +1,5 @@
 """Nodes are lost for good, wiped, drained and removed while writers write; the cluster heals by itself."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

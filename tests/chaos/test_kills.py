@@ -1,7 +1,5 @@
 """Processes are killed while 32 writers write; nothing that was acknowledged is lost."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from pathlib import Path

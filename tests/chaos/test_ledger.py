@@ -1,7 +1,5 @@
 """The checks of the kill test, on promises kept and broken."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.chaos.harness.gaps import longest_gap, percentile

@@ -1,7 +1,5 @@
 """Clients work on a few items while nodes are killed; what they saw could have come from one copy."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Two of three disks are lost for good: by an explicit order the partitions go on with what the third one has."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import time

@@ -1,7 +1,5 @@
 """The manual's procedures for lost and removed members, on real processes."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from pathlib import Path

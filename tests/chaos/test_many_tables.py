@@ -1,7 +1,5 @@
 """1,000 tables on real processes, with one core busy. `bench.elections` measures the same faults."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest

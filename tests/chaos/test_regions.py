@@ -5,8 +5,6 @@ All processes see one clock here, so that stamps of writes that do not overlap a
 ended before another one began is never what is left.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import os

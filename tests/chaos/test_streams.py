@@ -1,7 +1,5 @@
 """A stream is read while leading nodes are killed and partitions split: every change once, in order per item."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import threading

@@ -1,7 +1,5 @@
 """Taking strace's output apart."""
 
-from __future__ import annotations
-
 from tests.chaos.harness.system_calls import SystemCall, flushed_at, sent_at, system_calls
 
 OUTPUT = """\

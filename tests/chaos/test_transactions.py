@@ -1,7 +1,5 @@
 """Money is moved between accounts while processes are killed; none comes up or gets lost, and no account stays held."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import Counter

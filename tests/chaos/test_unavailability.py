@@ -1,7 +1,5 @@
 """How long a partition takes no writes when the node of its leader dies, over many deaths, as p50 and p99."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 from random import Random

@@ -1,7 +1,5 @@
 """Upgrades under load, as docs/running/upgrades.md describes them. UPGRADE_FROM replaces the latest release."""
 
-from __future__ import annotations
-
 import os
 import sys
 import time

@@ -1,7 +1,5 @@
 """What operators do while clients work: every process is restarted, every node is emptied. No request fails."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

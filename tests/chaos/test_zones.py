@@ -1,12 +1,9 @@
 """Links between zones are cut one way and both ways, lose packets and are slow: nothing is lost, nothing invented."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
-from typing import TypeAlias
 
 import pytest
 
@@ -25,7 +22,7 @@ LONG_S = 15.0
 LOSS_PERCENT = 10
 DELAY_S = 0.1
 PACKET_BYTES_MAX = 1400
-Harm: TypeAlias = Callable[[ZonedCluster, str], None]
+type Harm = Callable[[ZonedCluster, str], None]
 
 
 def deaf_to_zones(cluster: ZonedCluster, zone: str) -> None:

@@ -1,7 +1,5 @@
 """dynamodb-admin: its pages in the browser that CHROMIUM names. Arguments: the endpoint, and its packages' folder."""
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

@@ -3,8 +3,6 @@
 The environments are kept outside of the repository, in $TRIZONE_CLIENTS or ~/.cache/trizone-clients.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Builds the projects in java/ and go/ outside of the repository, together with the examples of the manual."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import re

@@ -1,7 +1,5 @@
 """Real servers for other AWS services, on loopback."""
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

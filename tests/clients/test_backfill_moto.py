@@ -1,7 +1,5 @@
 """`trizone table backfill` needs only the public API, so it works on moto's server."""
 
-from __future__ import annotations
-
 import boto3
 import pytest
 

@@ -1,7 +1,5 @@
 """Real clients work unchanged. One that cannot be installed on this machine is skipped, with the reason."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

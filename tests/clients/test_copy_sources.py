@@ -1,7 +1,5 @@
 """`trizone table copy` from other emulators gives equal items and schemas."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 

@@ -1,7 +1,5 @@
 """Handlers with real tools: the runtime client awslambdaric, Powertools' batch processor, esbuild and TypeScript."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.clients.environments import HOME, INSTALL_SECONDS_MAX, Client, NotHereError, prepare

@@ -1,7 +1,5 @@
 """Commands to the container engine, and what they say."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import urllib.error

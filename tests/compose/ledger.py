@@ -1,7 +1,5 @@
 """A client that writes without pause and knows what was acknowledged: the cluster must still have all of it."""
 
-from __future__ import annotations
-
 import threading
 import time
 from types import TracebackType

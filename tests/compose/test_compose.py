@@ -4,8 +4,6 @@ The tests share one cluster and run in the order in which they stand here. Witho
 `make test-compose` brings one.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """`make drill` in containers, beside another project."""
 
-from __future__ import annotations
-
 import json
 import os
 

@@ -1,7 +1,5 @@
 """Set-ups written for DynamoDB Local's image work with ours. They are our own, modelled on kinds of public ones."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """`docker run trizone` serves a whole cluster; the image's other commands keep to the rule on authentication."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from contextlib import contextmanager

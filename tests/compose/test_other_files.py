@@ -1,7 +1,5 @@
 """The files beside deploy/compose.yaml, started and used."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import tomllib

@@ -6,8 +6,6 @@ cluster is started inside this process. A Trizone at that URL needs the setting 
 That cluster has three replicas of each partition. The extended tier repeats the tests with lazy partitions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Definitions of global indexes, and waiting for them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Capacity units as they are shown."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

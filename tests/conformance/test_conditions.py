@@ -1,7 +1,5 @@
 """Conditions: what is true of what, by value. Each is judged as ConditionExpression, FilterExpression and Expected."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

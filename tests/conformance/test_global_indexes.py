@@ -1,7 +1,5 @@
 """Global secondary indexes. Numbers are those of public cases (bug reports and parity facts)."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from functools import partial

@@ -1,7 +1,5 @@
 """The indexes of a global table of version 2017.11.29 follow its billing mode and write capacity."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

@@ -1,7 +1,5 @@
 """HTTP and JSON, as SDKs meet them. "case N" is the number of the public report that a test stands for."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import socket

@@ -1,7 +1,5 @@
 """Query and Scan of tables: key conditions, paging, projections, segments."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Where a shard begins, and which stream requests are refused."""
 
-from __future__ import annotations
-
 import boto3
 import pytest
 

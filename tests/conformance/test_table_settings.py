@@ -1,7 +1,5 @@
 """What is set on a table besides its items: indexes, class, tags and policies, also those of its stream."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Tables: what can be asked of them, what is shown, and what tools read from it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """UpdateItem: expressions, legacy actions, and what it returns."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """What values, names and keys may be, wherever they stand."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

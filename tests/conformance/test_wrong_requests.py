@@ -1,7 +1,5 @@
 """Thousands of requests with one thing wrong: none is accepted, none makes a server fail, none ends a process."""
 
-from __future__ import annotations
-
 import http.client
 import json
 from collections.abc import Iterator

@@ -4,15 +4,13 @@ Every member is given values of wrong types, null, too short and too long ones, 
 member that it does not have.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Any, TypeAlias
+from typing import Any
 
 from trizone.api.shapes.model import model
 
-Json: TypeAlias = Any
+type Json = Any
 
 DEPTH_MAX = 6
 """How far members of members are entered; an attribute value counts one level."""

@@ -6,8 +6,6 @@ something new are kept in $TRIZONE_FUZZ or ~/.cache/trizone-fuzz. Leaves with st
 the input.
 """
 
-from __future__ import annotations
-
 import importlib.util
 import os
 import subprocess

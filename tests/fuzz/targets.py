@@ -1,8 +1,6 @@
 """What is fuzzed. Each target takes bytes and raises if anything happens that must not: a crash, a 500, a wrong
 order."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from base64 import b64encode

@@ -2,8 +2,6 @@
 inputs reach."""
 
 # mypy: ignore-errors
-from __future__ import annotations
-
 import hashlib
 import sys
 from pathlib import Path

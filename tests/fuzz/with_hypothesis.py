@@ -1,8 +1,6 @@
 """python -m tests.fuzz.with_hypothesis TARGET SECONDS CORPUS: a target on mixed and mutated seeds,
 until the time is over."""
 
-from __future__ import annotations
-
 import signal
 import sys
 import time

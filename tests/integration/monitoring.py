@@ -1,7 +1,5 @@
 """A Prometheus that scrapes a cluster of real processes, for tests of dashboards. Debian's package has the binary."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import socket

@@ -1,7 +1,5 @@
 """Alerts fire when they should and are silent when they should be, and each says where to read on."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """A record that rots on the leader's disk: nothing wrong is given out, and the other replicas serve it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Every expression of every dashboard gives data, asked of a Prometheus that scrapes three regions under load."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import math

@@ -1,7 +1,5 @@
 """Runs the manual's commands. Clusters get their own network namespace, so the printed ports are free."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """The conformance tests against real processes, of which one storage node died before the first table existed."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Bursts of every kind of request against real processes, with boto3's default retries."""
 
-from __future__ import annotations
-
 import json
 from concurrent.futures import ThreadPoolExecutor
 

@@ -1,7 +1,5 @@
 """The examples of the README and of the getting-started page work as printed."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

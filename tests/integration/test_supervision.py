@@ -1,7 +1,5 @@
 """An error inside any loop of a service restarts that loop, or stops the service, which then starts again."""
 
-from __future__ import annotations
-
 import asyncio
 import pkgutil
 from collections import defaultdict

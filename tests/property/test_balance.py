@@ -1,7 +1,5 @@
 """Whatever the sizes and disks, balancing levels bytes and counts, relieves filling disks, and comes to rest."""
 
-from __future__ import annotations
-
 from itertools import product
 from random import Random
 

@@ -1,7 +1,5 @@
 """What is written into a design file is read back unchanged."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests that auto-admin's plans keep data safe while nodes fail, drain and join, and that placement then converges."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """Replicas and leaders leave nodes that requests keep short of CPU, only when that helps, and then stay."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from random import Random
 

@@ -1,7 +1,5 @@
 """Fields put together by hand are what the library writes."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

@@ -1,7 +1,5 @@
 """Membership of global tables: whatever regions tell each other, and in whatever order, they end with the same map."""
 
-from __future__ import annotations
-
 from random import Random
 
 import msgspec

@@ -1,7 +1,5 @@
 """Runs seeds of a scenario: `python -m tests.simulation --first 1 --count 100`. Exit code 1: a violation."""
 
-from __future__ import annotations
-
 import argparse
 import faulthandler
 import gc

@@ -1,7 +1,5 @@
 """What the storms found and is too large for a unit test, each brought about on purpose."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 from typing import Any

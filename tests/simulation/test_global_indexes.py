@@ -1,7 +1,5 @@
 """The storm over a table with a global index, which has to equal its table once all is healed."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.simulation.scenarios.storm import Features, Plan, run_storm

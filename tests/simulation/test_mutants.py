@@ -1,7 +1,5 @@
 """Each mutant breaks one rule; the simulation has to find it."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.simulation.mutants import storage  # noqa: F401  it adds to MUTANTS

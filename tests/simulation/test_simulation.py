@@ -1,8 +1,6 @@
 """The main scenario over seeds that failed before, and over fresh ones. A failure prints its seed; `make sim SEED=…
 SEEDS=1` plays it again, and one that was not known yet is to join tests/simulation/harness/seeds.py."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.simulation.harness.seeds import STORM_FAILED, for_seed, fresh_seeds

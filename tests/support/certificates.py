@@ -1,7 +1,5 @@
 """Certificates for tests: an authority of a cluster, and files of processes' certificates."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Extracts the shell commands that a Markdown page prints."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from itertools import dropwhile, groupby, takewhile

@@ -1,7 +1,5 @@
 """Runs `make drill` as a user does, in a folder of its own."""
 
-from __future__ import annotations
-
 import http.cookiejar
 import json
 import os

@@ -1,7 +1,5 @@
 """Calls for the tests of encryption at rest."""
 
-from __future__ import annotations
-
 import boto3
 import pytest
 from botocore.exceptions import ClientError

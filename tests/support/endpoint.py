@@ -1,7 +1,5 @@
 """What the tests of an endpoint share: connecting, naming, and saying what error is expected. No test library."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import uuid
@@ -9,7 +7,7 @@ import zlib
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import Any, TypeAlias
+from typing import Any
 from urllib.parse import urlsplit
 
 import boto3
@@ -17,8 +15,8 @@ import botocore.config
 import pytest
 from botocore.exceptions import ClientError
 
-Client: TypeAlias = Any  # boto3 makes its clients' classes while it runs
-Item: TypeAlias = dict[str, Any]
+type Client = Any  # boto3 makes its clients' classes while it runs
+type Item = dict[str, Any]
 
 VALIDATION = "ValidationException"
 SERIALIZATION = "SerializationException"

@@ -5,8 +5,6 @@ Above: a parameter and its text or JSON on each line (`condition a = :b`, `value
 with # are comments; the number of a case in the collection of public reports is noted there.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any, NamedTuple
 

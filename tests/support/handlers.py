@@ -1,7 +1,5 @@
 """Tables, processes and commands for the tests of local handlers."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

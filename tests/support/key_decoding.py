@@ -1,7 +1,5 @@
 """The inverses of the key encodings. The product only compares keys; tests decode them to show that nothing is lost."""
 
-from __future__ import annotations
-
 from trizone.dynamo.keys import _GROUP, _GROUP_FULL
 from trizone.dynamo.number import _COMPLEMENT, _EXPONENT_BIAS, _EXPONENT_HIGH, _POSITIVE, _ZERO, _Parts, _plain
 

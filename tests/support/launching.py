@@ -1,7 +1,5 @@
 """Runs `trizone up` as a user would, for tests of it."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

@@ -1,7 +1,5 @@
 """Finds text in stored bytes, also where it is compressed or encoded."""
 
-from __future__ import annotations
-
 import base64
 import re
 import zlib

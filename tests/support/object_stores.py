@@ -1,7 +1,5 @@
 """What every object store must do."""
 
-from __future__ import annotations
-
 import pytest
 
 from trizone.cluster.objects.store import AccessDeniedError, NoSuchKeyError

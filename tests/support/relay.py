@@ -1,7 +1,5 @@
 """A TCP relay that delays what passes: the slow link, where the kernel has no delays to give."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """SeaweedFS, a real S3-compatible server. It needs the program `weed`, which conda-forge has."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import time

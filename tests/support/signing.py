@@ -1,7 +1,5 @@
 """Requests signed by botocore, as they stand on the wire: what a router has to verify."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any
 from unittest import mock

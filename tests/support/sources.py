@@ -1,7 +1,5 @@
 """The repository's files, and its Python sources as syntax trees."""
 
-from __future__ import annotations
-
 import ast
 import os
 import re

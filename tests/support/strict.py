@@ -1,7 +1,5 @@
 """Runs a test of a strict rule in both positions. tests/tidy/test_strict_rules.py requires one for each rule."""
 
-from __future__ import annotations
-
 import pytest
 
 from trizone.dynamo.strict import StrictRule

@@ -1,7 +1,5 @@
 """Tables with low limits, and the errors that they give."""
 
-from __future__ import annotations
-
 from botocore.exceptions import ClientError
 
 from tests.support.endpoint import new_table, random_name

@@ -1,7 +1,5 @@
 """docs/using/compatibility.md lists every operation, and the router serves them all."""
 
-from __future__ import annotations
-
 import re
 
 from tests.support.operations import BUILT

@@ -1,7 +1,5 @@
 """The dashboards in deploy/ are those that their code makes."""
 
-from __future__ import annotations
-
 import re
 
 from tools.dashboards.__main__ import BOARDS, FOLDER

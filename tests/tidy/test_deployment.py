@@ -1,7 +1,5 @@
 """What deploy/ holds fits together: manifests, units, settings of containers; generated files are fresh."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The real parsers accept the commands in the docs. tests/integration/test_manual.py runs the quick ones."""
 
-from __future__ import annotations
-
 import argparse
 import runpy
 import shlex

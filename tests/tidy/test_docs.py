@@ -1,7 +1,5 @@
 """The docs are wrapped and indexed, and their links, make targets and files exist."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Generated protobuf code and the table of commands match their sources."""
 
-from __future__ import annotations
-
 import runpy
 import subprocess
 from pathlib import Path

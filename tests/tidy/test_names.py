@@ -1,7 +1,5 @@
 """A class name identifies one class, so that searches and tracebacks are unambiguous."""
 
-from __future__ import annotations
-
 import ast
 from collections import defaultdict
 

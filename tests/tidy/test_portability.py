@@ -1,7 +1,5 @@
 """Calls that only Linux or only macOS has stay in trizone/cluster/system/."""
 
-from __future__ import annotations
-
 import ast
 import re
 

@@ -1,7 +1,5 @@
 """No file refers to notes, lists or folders outside the repository. Public sources may be cited by name or URL."""
 
-from __future__ import annotations
-
 import contextlib
 import posixpath
 import re

@@ -1,7 +1,5 @@
 """Files and classes stay small enough to have one job."""
 
-from __future__ import annotations
-
 import ast
 
 from tests.support.sources import PACKAGES, ROOT, python_files, statements, tree

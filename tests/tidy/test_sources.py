@@ -1,7 +1,5 @@
 """Modules and the public interface have docstrings, and scripts are executable."""
 
-from __future__ import annotations
-
 import ast
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Tests get nodes, hosted replicas and request contexts from `tests/support/builders/`, and make no stand-ins."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

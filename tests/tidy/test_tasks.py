@@ -1,7 +1,5 @@
 """Background work starts through `trizone/cluster/runtime/tasks.py`, so that no task ends unnoticed."""
 
-from __future__ import annotations
-
 import ast
 
 from tests.support.sources import PACKAGES, ROOT, python_files, tree

@@ -1,7 +1,5 @@
 """Writes deploy/grafana/dashboards/*.json. Run it as `python -m tools.dashboards` after a change beside this file."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tools.dashboards.control import CONTROL, REGIONS

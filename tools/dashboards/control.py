@@ -1,7 +1,5 @@
 """The dashboards for regions and auto-admin."""
 
-from __future__ import annotations
-
 from tools.dashboards.model import Board, Panel, Query, by_process, by_region
 
 _LINK = "{{table}} to {{receiving_region}}"

@@ -1,15 +1,13 @@
 """Turns a board into Grafana's JSON."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
-from typing import Any, TypeAlias
+from typing import Any
 
 from tools.dashboards.health import DOWN, FAULTS, after_first_scrapes
 from tools.dashboards.model import GRAY, GREEN, ORANGE, RED, UNKNOWN, Board, Panel, Query, Stat
 
-Json: TypeAlias = dict[str, Any]
+type Json = dict[str, Any]
 
 COLUMNS = 24
 CHART_HEIGHT, STAT_HEIGHT = 7, 4

@@ -3,8 +3,6 @@
 A dead process exports nothing, so each query says what the absence of its series means: zero, or unknown.
 """
 
-from __future__ import annotations
-
 from tools.dashboards.model import BLUE, GREEN, ORANGE, RED, Stat, by_region, located, or_unknown
 
 _TO_NODES = "/d/trizone-node?${__url_time_range}&var-region=${__field.labels.region:percentencode}"

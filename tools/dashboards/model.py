@@ -4,8 +4,6 @@ Grafana replaces `$table`, `$partition`, `$region` and `$node` by the user's sel
 suitable interval. Series with colons in their names are recorded by deploy/prometheus/trizone.rules.yml.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """The dashboard of a storage node."""
 
-from __future__ import annotations
-
 from tools.dashboards.model import GREEN, RED, Board, Panel, Query, Stat, by_process, located
 
 _CHOSEN = '{job="storagenode",region=~"$region",name=~"$node"}'

@@ -1,7 +1,5 @@
 """The whole cluster at a glance."""
 
-from __future__ import annotations
-
 from tools.dashboards.health import AVAILABILITY, FAILED, HEALING, SERVED, after_first_scrapes
 from tools.dashboards.model import Board, Panel, Query, by_process, by_region, located
 

@@ -3,8 +3,6 @@
 python -m tools.dashboards.pictures http://127.0.0.1:9090 docs/images --minutes 5
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import time

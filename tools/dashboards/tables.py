@@ -1,7 +1,5 @@
 """The dashboards of a table and of a partition with its replicas."""
 
-from __future__ import annotations
-
 from tools.dashboards.model import Board, Panel, Query, by_process, by_region, located
 
 _OF_TABLE = '{table=~"$table"}'

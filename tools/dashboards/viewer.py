@@ -1,7 +1,5 @@
 """Evaluates a dashboard's JSON on Prometheus by Grafana's rules, for tests and pictures where there is no Grafana."""
 
-from __future__ import annotations
-
 import json
 import re
 import urllib.parse

@@ -4,8 +4,6 @@ The navigation comes from docs/README.md. Files and folders outside docs/ that p
 repository/, so the site needs no code host. Headings get the anchors that GitHub gives them.
 """
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections import Counter

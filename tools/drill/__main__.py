@@ -1,7 +1,5 @@
 """Start a cluster, kill nodes under load, and print a verdict. See docs/running/drill.md."""
 
-from __future__ import annotations
-
 import argparse
 import shlex
 import signal

@@ -1,7 +1,5 @@
 """Runs other programs, waits for conditions, and locks files."""
 
-from __future__ import annotations
-
 import fcntl
 import shlex
 import subprocess

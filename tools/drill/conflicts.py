@@ -1,7 +1,5 @@
 """Writes the same items of a global table in two regions."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from itertools import permutations
 

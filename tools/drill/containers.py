@@ -1,7 +1,5 @@
 """Runs the drill's cluster as a Compose project, and kills its containers from the host."""
 
-from __future__ import annotations
-
 import hashlib
 import http.client
 import os

@@ -1,7 +1,5 @@
 """What the drill's steps need from a cluster, whether it runs in containers or in local processes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager
 from typing import NamedTuple, Protocol

@@ -1,7 +1,5 @@
 """Watches whether the machine has enough CPU for the drill's cluster."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

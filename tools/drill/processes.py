@@ -1,7 +1,5 @@
 """Runs the drill's cluster with `trizone up`, whose launcher kills the nodes."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

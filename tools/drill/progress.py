@@ -1,7 +1,5 @@
 """Says what the drill is doing while no workload prints its counts."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -4,12 +4,10 @@ Unlike there, faults are on, nothing restarts by itself, and the engine chooses 
 is a service with a volume of its own. A region's router is in no zone, so the endpoint outlives each of them.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any
 
 import yaml
 
@@ -21,7 +19,7 @@ FIRST_CONSOLE_PORT = 8190
 ROLES = ("router", "storagenode", "autoadmin", "replicator")
 """Each is a command of trizone, and a job of Prometheus."""
 
-Document: TypeAlias = dict[str, Any]
+type Document = dict[str, Any]
 
 
 def auto_admin_of(zone: str) -> str:

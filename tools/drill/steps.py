@@ -1,7 +1,5 @@
 """The drill: what is broken under load, and in which order."""
 
-from __future__ import annotations
-
 import secrets
 import time
 from collections.abc import Callable, Iterator, Sequence

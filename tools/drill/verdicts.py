@@ -1,17 +1,14 @@
 """The checks that the drill adds to the workload's. Pure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
-from typing import TypeAlias
 
 from trizone.scenario.checks import ScenarioCheck
 from trizone.scenario.traffic import TrafficInterval
 from trizone.scenario.workload.driver import PAUSE_LIMIT_S
 from trizone.toolkit.client.status_model import PartitionStatus
 
-Authors: TypeAlias = Mapping[str, Mapping[str, str]]
+type Authors = Mapping[str, Mapping[str, str]]
 """For each region, its items' keys and the regions that wrote them."""
 CALM_PAUSE_MAX_S = PAUSE_LIMIT_S / 2
 CALM_RATE_MIN = 15

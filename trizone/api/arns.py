@@ -1,7 +1,5 @@
 """Builds the ARNs of tables, indexes and streams. Pure."""
 
-from __future__ import annotations
-
 import re
 
 from trizone.api.table_names import table_name

@@ -1,7 +1,5 @@
 """Validates and encodes an item as PutItem would, for imports and copies. Pure."""
 
-from __future__ import annotations
-
 import msgspec
 
 from trizone.dynamo.indexes import check_put_size

@@ -4,10 +4,8 @@ An event source mapping delivers the records of a table's stream to a function. 
 against the service model; the checks here are those that the model cannot express. They all raise ApiError.
 """
 
-from __future__ import annotations
-
 import re
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -17,7 +15,7 @@ from trizone.dynamo.errors import ApiError, invalid_parameter, resource_not_foun
 from trizone.dynamo.triggers.filters import PatternError, compile_filters
 from trizone.dynamo.triggers.mappings import UNLIMITED, EventSourceMapping
 
-Body: TypeAlias = dict[str, Any]
+type Body = dict[str, Any]
 
 FILTERS_MAX: Final = 10
 """Lambda's quota is 5, and 10 on request."""

@@ -1,9 +1,7 @@
 """Lists the items that a request reads or writes, so that an injected fault can affect only some of them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from trizone.api.table_names import table_name
 from trizone.dynamo.expressions import tree
@@ -23,7 +21,7 @@ class RequestMember(NamedTuple):
     index_name: str = ""
 
 
-Members: TypeAlias = Callable[[str, dict[str, Any]], list[RequestMember]]
+type Members = Callable[[str, dict[str, Any]], list[RequestMember]]
 """A function that lists a request's members in order, given the operation's name and a fully validated request."""
 
 

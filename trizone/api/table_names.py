@@ -1,7 +1,5 @@
 """Reads the name of a table from a request, which may give its ARN instead. Pure."""
 
-from __future__ import annotations
-
 
 def table_name(name: str) -> str:
     """Return the plain name for a table's name or ARN (arn:aws:dynamodb:REGION:ACCOUNT:table/NAME)."""

@@ -1,7 +1,5 @@
 """Runs the cache for DAX clients as a process, with a second port for its metrics and readiness."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import logging

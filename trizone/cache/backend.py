@@ -5,8 +5,6 @@ routes for caches (`cluster.cache_routes`) to authorize its clients, and to stor
 items in DAX's protocol refer by id.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import ssl

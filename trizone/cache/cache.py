@@ -5,8 +5,6 @@ store: one for items, and one for the results of queries and scans. DAX's protoc
 and replaces an item's attribute names with the id of their list. Clients look these up with the Define calls.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable

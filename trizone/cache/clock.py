@@ -1,7 +1,5 @@
 """The cache's clock, which a test can move forward."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

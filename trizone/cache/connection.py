@@ -8,8 +8,6 @@ runs in `_task`, and the next one waits for it. Calls must be small until the cl
 when it first sends a large one.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Coroutine

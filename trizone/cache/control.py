@@ -3,8 +3,6 @@
 A command is `GREETING` and a line of JSON, and so is the answer, without the greeting. No web page can send that.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import hmac

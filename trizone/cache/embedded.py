@@ -4,8 +4,6 @@ DAX's protocol replaces an item's attribute names with the id of their list. The
 internal table. A reset deletes that table too, while clients go on using the ids that they have.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import cached_property
 from typing import Any

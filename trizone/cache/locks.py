@@ -1,7 +1,5 @@
 """Waiting for a turn within a time limit, and locks by key, which exist only while somebody holds or awaits them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterable
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager

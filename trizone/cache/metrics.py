@@ -1,7 +1,5 @@
 """The cache's statistics as Prometheus metrics."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric

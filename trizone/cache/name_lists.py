@@ -3,8 +3,6 @@
 DAX's protocol sends an item as such an id followed by its values. The id is a hash of the names (`list_id`).
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Mapping
 

@@ -4,8 +4,6 @@ The cache serves DAX clients. Their protocol replaces an item's attribute names 
 lists must be stored durably.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple, Protocol
 
 

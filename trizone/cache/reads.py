@@ -9,8 +9,6 @@ A miss takes a *ticket* (`begin_fill`) before it reads the table. `end_fill` sto
 voided the ticket meanwhile. Replies refer to lists of attribute names by id, so `lists.keep` must store those first.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 from hashlib import blake2b

@@ -5,8 +5,6 @@ DAX clients and the commands of `control.py`: flush, advance the clock, and stat
 loopback needs TLS and routers that enforce authentication.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ipaddress
 import socket

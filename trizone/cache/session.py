@@ -1,7 +1,5 @@
 """The state of one DAX client's connection: its signature, its cached permissions, and the key schemas it knows."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from trizone.cache.ports import Backend, Signature

@@ -1,13 +1,11 @@
 """The item cache and the query cache, which share one limit in bytes and one order of eviction. Pure."""
 
-from __future__ import annotations
-
 import math
 from collections import OrderedDict
 from collections.abc import Callable, Iterable
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
-Key: TypeAlias = tuple[str, bytes]
+type Key = tuple[str, bytes]
 """A table's name, and a row key or the digest of a query."""
 
 ENTRY_OVERHEAD = 500

@@ -7,8 +7,6 @@ During that minute the table is called *ambiguous*. Each connection has a dict, 
 for ambiguous tables. A `Schema` has the (name, type) of the partition key, and then of the sort key.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from dataclasses import dataclass

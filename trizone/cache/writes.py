@@ -6,8 +6,6 @@ a delayed *refresh* reads them. `store.generation` counts flushes: nothing that 
 it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress

@@ -3,8 +3,6 @@
 The operators' clients are imported late, because a running cache does not need them.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import time

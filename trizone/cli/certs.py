@@ -1,7 +1,5 @@
 """`trizone certs`: issues, lists and renews certificates for mutual TLS between processes, and for HTTPS."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

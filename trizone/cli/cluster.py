@@ -1,7 +1,5 @@
 """Defines `trizone cluster`, and runs its `init`, which prepares a cluster on several machines."""
 
-from __future__ import annotations
-
 import argparse
 from pathlib import Path
 

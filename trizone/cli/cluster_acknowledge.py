@@ -1,7 +1,5 @@
 """Runs `trizone cluster acknowledge`, which turns the warnings about past events into notes."""
 
-from __future__ import annotations
-
 import argparse
 
 from trizone.cluster.clients.commands import AcknowledgeEvents

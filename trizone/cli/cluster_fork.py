@@ -4,8 +4,6 @@ The data directories are not opened, since they lie on many servers. Auto-admin 
 (`autoadmin/catalog/forking.py`).
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Sequence

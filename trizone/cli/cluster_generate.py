@@ -1,7 +1,5 @@
 """Runs `trizone cluster generate`, and says which folders must be copied."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from trizone.cluster.runtime.file_kinds import exists

@@ -1,7 +1,5 @@
 """Runs `trizone cluster recover`, and prints its plan, progress and report."""
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import sys

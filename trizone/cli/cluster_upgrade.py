@@ -1,7 +1,5 @@
 """Runs `trizone cluster upgrade`, which shows, holds or finishes an upgrade."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Sequence
 from contextlib import suppress

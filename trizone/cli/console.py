@@ -1,7 +1,5 @@
 """Defines and runs `trizone console`, which serves the web console for a cluster that is already running."""
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import os

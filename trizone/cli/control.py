@@ -1,7 +1,5 @@
 """The commands that control what `trizone up` or `run` has started: `stop`, `logs`, `reset` and `clock`."""
 
-from __future__ import annotations
-
 import argparse
 import re
 import sys

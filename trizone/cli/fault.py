@@ -1,7 +1,5 @@
 """Defines and runs `trizone fault add`, `list` and `clear`, which inject faults into a running cluster."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """Chooses a region for the commands that need one, in the data directory of `trizone up --regions`."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import shlex

@@ -1,7 +1,5 @@
 """Prints a cluster's background jobs, such as splits, for `trizone jobs`: as a table or as JSON."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -3,8 +3,6 @@
 The file's first key is the default key. A running cluster notices changes by itself.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os
@@ -40,7 +38,7 @@ from trizone.toolkit.terminal.text import print_table
 
 VERSIONS_FILE = "key-versions.json"
 """The file in a data directory that lists a hash of each key version that the key file is known to have had."""
-Action = Callable[[argparse.Namespace, Path], None]
+type Action = Callable[[argparse.Namespace, Path], None]
 
 
 def define_key(key: Parser) -> None:

@@ -1,7 +1,5 @@
 """Defines `trizone node`, which lists, drains and removes storage nodes. Other modules run its longer commands."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

@@ -1,7 +1,5 @@
 """Runs `trizone node can-stop` and `trizone node decommission`."""
 
-from __future__ import annotations
-
 import argparse
 import time
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """`trizone partition`: splits a partition of a running cluster."""
 
-from __future__ import annotations
-
 import argparse
 import json
 

@@ -1,7 +1,5 @@
 """Runs the commands of `trizone regions` that decide about global tables: `trust`, `rejoin` and `accept-loss`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from trizone.errors import CommandError

@@ -5,8 +5,6 @@ regions, and uses a log that they share, its *journal*. A *witness* region votes
 A link is *parked* while its destination refuses changes whose timestamps are ahead of its clock.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 from collections import defaultdict

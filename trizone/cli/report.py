@@ -3,8 +3,6 @@
 A *sealed* partition has split, and its children have taken over its keys.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Container, Iterable, Iterator, Sequence
 

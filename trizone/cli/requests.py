@@ -1,7 +1,5 @@
 """`trizone requests`: prints the routers' requests as they are answered, or the slow and failed ones that they keep."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

@@ -1,7 +1,5 @@
 """Defines `trizone scenario run`, `list` and `show`. A scenario is a timeline of faults; see `trizone.scenario`."""
 
-from __future__ import annotations
-
 import argparse
 import logging
 import os

@@ -6,8 +6,6 @@ DATA is the cluster's data directory. APPEND is empty unless the seed may write 
 template and its options, it loads the seed files that the template names.
 """
 
-from __future__ import annotations
-
 import argparse
 import signal
 import sys

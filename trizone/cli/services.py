@@ -1,7 +1,5 @@
 """The commands that run one process of a cluster: `trizone router`, `storagenode`, `autoadmin` and `replicator`."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 from typing import NoReturn

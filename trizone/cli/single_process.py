@@ -1,7 +1,5 @@
 """Starts the test server for `trizone up --single-process` and `trizone run`, whose options are in up.py."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import shlex

@@ -1,7 +1,5 @@
 """Defines and runs `trizone status`, `tables` and `jobs`, which each print a part of a cluster's status."""
 
-from __future__ import annotations
-
 import argparse
 from dataclasses import replace
 from typing import TYPE_CHECKING

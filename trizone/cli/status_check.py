@@ -1,7 +1,5 @@
 """Runs `trizone status --check`, which tells scripts by its exit code whether a cluster is healthy."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Final

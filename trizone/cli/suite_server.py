@@ -5,8 +5,6 @@ Usage: python -m trizone.cli.suite_server PORT_DESCRIPTOR CONTROL_DESCRIPTOR STR
 The descriptors are inherited sockets: the server's endpoint, and the pytest plugin's control channel.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import sys

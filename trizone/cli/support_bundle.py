@@ -1,7 +1,5 @@
 """Defines and runs `trizone support-bundle`, which collects the diagnostics of all processes in a .tar.gz file."""
 
-from __future__ import annotations
-
 import argparse
 from pathlib import Path
 from typing import Final

@@ -1,7 +1,5 @@
 """Runs the commands about throughput limits and hot keys: `trizone throttling`, `table throttle` and `table hot`."""
 
-from __future__ import annotations
-
 import argparse
 import json
 from typing import TYPE_CHECKING, get_args
@@ -23,7 +21,10 @@ if TYPE_CHECKING:
 def define_throttling(command: Parser) -> None:
     """Define `trizone throttling`."""
     command.add_argument(
-        "mode", nargs="?", choices=get_args(Mode), help="the cluster's new mode (default: only show the current one)"
+        "mode",
+        nargs="?",
+        choices=get_args(Mode.__value__),
+        help="the cluster's new mode (default: only show the current one)",
     )
     add_target(command)
     command.set_defaults(run=_switch)

@@ -3,8 +3,6 @@
 The launchers are imported only once the options have chosen one, and after `--detach` has forked.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import os

@@ -1,7 +1,5 @@
 """`trizone user`: users of a running cluster, their access keys and policies."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

@@ -4,8 +4,6 @@ The cache (`trizone.cache`) is a separate process that serves DAX clients. It si
 Each request is a PUT of one of these structs as JSON, to `PATH` followed by the name of its class.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Final, Literal
 
 import msgspec
@@ -25,7 +23,7 @@ BUILT_IN_KEY: Final = "TRIZONECACHE00000000"
 """The access key whose secret is a router's `cache_secret_access_key`."""
 SIGNING_NAME, SIGNED_HOST = "dax", "dax.amazonaws.com"
 
-ListId = Annotated[int, Meta(ge=0, lt=2**53)]
+type ListId = Annotated[int, Meta(ge=0, lt=2**53)]
 
 
 class StoreList(msgspec.Struct):

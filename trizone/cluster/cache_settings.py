@@ -1,7 +1,5 @@
 """Settings of the cache for DAX clients. The text below a setting is its entry in docs/running/configuration.md."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from msgspec import Meta

@@ -7,8 +7,6 @@ source as error messages name it, and its values by setting. A layer with an emp
 the user's explicit choice.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Literal, get_args, get_origin, get_type_hints

@@ -4,8 +4,6 @@ A partition's leader measures a request once, and its reply carries the result: 
 The leader charges these to buckets, metrics and load (`WriteCost`); routers turn them into a `Cost` here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 import msgspec

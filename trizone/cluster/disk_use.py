@@ -3,8 +3,6 @@
 Each byte has one *kind*, and belongs to one table or to none. docs/running/full-disks.md defines the kinds.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Final
 

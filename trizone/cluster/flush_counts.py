@@ -12,8 +12,6 @@ The own count is written after each flush of the log and before its acknowledgem
 can therefore lag after a power cut, and is never ahead. A log that ends before it has lost its end.
 """
 
-from __future__ import annotations
-
 import asyncio
 import struct
 import threading

@@ -1,7 +1,5 @@
 """Estimates the remaining time of long work from its recent steps, and notices when it stands still. Pure."""
 
-from __future__ import annotations
-
 from math import ceil, exp, inf
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Ids. Auto-admin assigns catalog ids sequentially and never reuses them; processes generate random ones. Pure."""
 
-from __future__ import annotations
-
 from trizone.cluster.runtime.random_source import RandomSource
 
 ZONE_LETTERS = "abc"

@@ -4,8 +4,6 @@ A *row key* is the 16-byte hash of an item's partition key, followed by its enco
 form an *item collection*. A split divides a parent partition into a left and a right child at a key, the *cut*.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

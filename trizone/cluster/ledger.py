@@ -26,8 +26,6 @@ retries take that name. A retry that arrives first stores an empty name in `over
 Rows stay for 10 minutes after their last change.
 """
 
-from __future__ import annotations
-
 import struct
 from base64 import b64decode, b64encode
 from binascii import b2a_base64

@@ -4,16 +4,14 @@ Load is measured in DynamoDB's capacity units. A *row key* identifies an item: t
 by its sort key. A *collection* is all items with one partition key.
 """
 
-from __future__ import annotations
-
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
 WRITE_WEIGHT: Final = 3.0
 """A write unit counts as three read units, as in a partition's limits and in DynamoDB's Contributor Insights."""
 
-Weights: TypeAlias = tuple[tuple[bytes, float], ...]
+type Weights = tuple[tuple[bytes, float], ...]
 
 
 class Load(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -4,8 +4,6 @@ A process that cannot start says why in one sentence and ends with exit code 2. 
 yet, as may happen early in a boot, the exit code is 75, and a supervisor should start it again.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import errno

@@ -4,8 +4,6 @@ A router answers on an admin route, and the other services answer a call whose m
 also passes that call on, for an operator who has only the endpoint.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Final

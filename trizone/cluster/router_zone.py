@@ -1,7 +1,5 @@
 """The warning about a router's zone, which both its log and the status give. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Set
 
 

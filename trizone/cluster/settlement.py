@@ -8,8 +8,6 @@ and the one whose coordinator last gave a sign of life (`alive`).
 A storage node with an old mark calls `settle` to learn or force the outcome. `finish` delivers an outcome.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from typing import Protocol
 

@@ -3,8 +3,6 @@
 A number or a switch is always shown. A text is shown only if its setting is listed here, so a new secret stays hidden.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Mapping

@@ -4,8 +4,6 @@ Stacks are stored in an internal table with the partition key `group` and the so
 row's `body` without parsing it.
 """
 
-from __future__ import annotations
-
 from base64 import b64decode
 from collections.abc import AsyncIterator
 from typing import Final

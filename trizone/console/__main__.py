@@ -4,8 +4,6 @@ DESCRIPTOR is the number of an inherited listening socket. The optional token in
 presents it use this process's AWS credentials.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import sys

@@ -5,8 +5,6 @@ backups. The groups must be read from the *archive*, the cluster's object store,
 settings. The console finds those only if `trizone up` runs the cluster on this machine.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from math import inf

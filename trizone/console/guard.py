@@ -1,7 +1,5 @@
 """ASGI middleware that keeps other web sites out, on HTTP and WebSocket alike."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Final

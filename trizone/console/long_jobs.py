@@ -1,7 +1,5 @@
 """Gives jobs that may take minutes threads of their own, so that pages never wait for them."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable, Iterator

@@ -4,8 +4,6 @@ In a *survey*, a router asks every node for its state. A *quick* one waits only 
 active injected faults make a `ClusterPicture`, which is cached between the pages' polls.
 """
 
-from __future__ import annotations
-
 import contextlib
 import threading
 import time

@@ -1,7 +1,5 @@
 """Carries out the actions of dialogs, with the signed-in user's rights. Cluster backups need an admin's."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Serves the console on a listening socket."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import os

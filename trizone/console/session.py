@@ -1,7 +1,5 @@
 """One user's access to the cluster. Its methods block, so pages call them in threads."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Sequence

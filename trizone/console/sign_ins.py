@@ -3,8 +3,6 @@
 Every user of the machine can reach the console on loopback, so a browser must present its session's secret token.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Mapping
 from typing import Final

@@ -1,7 +1,5 @@
 """Exports a search to a file, and imports a file."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Final

@@ -3,8 +3,6 @@
 A trigger is a Lambda event source *mapping*, which passes the records of a stream to a function.
 """
 
-from __future__ import annotations
-
 import contextlib
 from itertools import islice
 from operator import itemgetter

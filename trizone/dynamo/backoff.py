@@ -1,7 +1,5 @@
 """Exponential backoff, for every loop that retries."""
 
-from __future__ import annotations
-
 from random import Random
 
 

@@ -4,8 +4,6 @@ Rules: the developer guide's capacity unit calculations. Sizes are DynamoDB's by
 missing item. An index charges a write by the change of its entry (`index_write_units`).
 """
 
-from __future__ import annotations
-
 READ_UNIT_SIZE = 4096
 WRITE_UNIT_SIZE = 1024
 VECTOR_BYTES_MIN = 1024

@@ -10,11 +10,9 @@ A *stamp* is a reading of a hybrid logical clock. A *tombstone* is an item's hea
 write: it asks for existing items to be sent to a new index.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from struct import Struct, error
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from trizone.dynamo.checksum import crc32
 from trizone.dynamo.codec import CorruptItem, header_of
@@ -59,7 +57,7 @@ class Touch(NamedTuple):
     keys: tuple[bytes, ...]
 
 
-ChangeRow: TypeAlias = Change | Touch
+type ChangeRow = Change | Touch
 
 
 def encode_change(key: bytes, before: bytes, after: bytes, taken: int = 0) -> bytes:

@@ -6,8 +6,6 @@ the CRC, and the body, in this order. A later layout gets a new version number; 
 meaning.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from struct import Struct
 from struct import error as StructError  # noqa: N812

@@ -1,7 +1,5 @@
 """Reads whole numbers from outside. `int` refuses more than 4,300 digits, and counts leading zeros among them."""
 
-from __future__ import annotations
-
 from typing import Final
 
 DIGITS_MAX: Final = 20

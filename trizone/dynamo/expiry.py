@@ -1,7 +1,5 @@
 """When items expire, by the attribute that a table's time to live names."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 from typing import Final
 

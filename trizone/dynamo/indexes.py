@@ -3,8 +3,6 @@
 A *row key* is the encoded key under which a table or index stores a row. Sizes are bytes as DynamoDB counts them.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from trizone.dynamo.item import ITEM_SIZE_MAX, item_size, item_too_large, text_size, value_size

@@ -4,8 +4,6 @@ Sources: the developer guide's capacity unit calculations, and dynoxide's byte-e
 take canonical values.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

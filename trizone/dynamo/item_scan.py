@@ -4,8 +4,6 @@
 Python checks and sizes those, so every result is the same with and without the extension.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 

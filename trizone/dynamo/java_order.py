@@ -1,7 +1,5 @@
 """The order in which DynamoDB's error messages list a set of names: that of a `java.util.HashSet`."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable
 

@@ -14,8 +14,6 @@ copy of the log. `table.replicas` has a membership entry for each region: those 
 later `since` supersedes an earlier entry (`regions.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final, Literal
 

@@ -5,8 +5,6 @@ hash, each range value in a self-delimiting form, and 16 bytes of hash of the ba
 stored: they never change.
 """
 
-from __future__ import annotations
-
 from binascii import a2b_base64
 from collections.abc import Mapping, Sequence
 from functools import lru_cache

@@ -14,8 +14,6 @@ Either side may begin a generation, and the higher one wins. The *driver*, whose
 and the other side copies its result. A generation never returns to REFILLING.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

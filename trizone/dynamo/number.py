@@ -4,8 +4,6 @@ A *normalised* number is the text that DynamoDB returns: plain notation, no plus
 Equal numbers have equal normalised texts. Everything here but `normalise` takes normalised texts.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from decimal import Context, Decimal, Inexact, Overflow

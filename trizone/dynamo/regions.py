@@ -11,8 +11,6 @@ consistent table has a `journal`, a log shared by its regions, and needs no conf
 received from another region.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 

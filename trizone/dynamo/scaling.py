@@ -6,8 +6,6 @@ A *target* has the bounds and the policy for one *dimension*: the read or write 
 A dimension's `region` is empty for writes, whose settings all regions of a global table share.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from math import ceil
 from typing import Final

@@ -1,7 +1,5 @@
 """Suggests the name that a misspelt one stands for."""
 
-from __future__ import annotations
-
 import difflib
 from collections.abc import Iterable
 

@@ -7,8 +7,6 @@ client calls `strict_rules_of`. `make generated` writes the table in docs/using/
 A rule that changes the meaning of stored policies is applied only through `access/readings.py`.
 """
 
-from __future__ import annotations
-
 from enum import Enum, unique
 
 _REFUSED = "`ValidationException`"

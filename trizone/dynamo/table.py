@@ -4,15 +4,13 @@ The *catalog* is the cluster's metadata, owned by *auto-admin*, the control plan
 before it are the types of its fields.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from datetime import UTC, datetime
 from typing import Literal
 
 import msgspec
 
-ScalarType = Literal["S", "N", "B"]
+type ScalarType = Literal["S", "N", "B"]
 
 
 class Base(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -42,7 +40,7 @@ class Throughput(Base, frozen=True):
     decreases_today: int = 0
 
 
-Distance = Literal["COSINE", "EUCLIDEAN", "DOT_PRODUCT"]
+type Distance = Literal["COSINE", "EUCLIDEAN", "DOT_PRODUCT"]
 
 
 class VectorSpace(Base, frozen=True):
@@ -86,7 +84,7 @@ class Index(Base, frozen=True):
         return self.keys, self.projection, frozenset(self.non_key_attributes), self.vector
 
 
-StreamView = Literal["KEYS_ONLY", "NEW_IMAGE", "OLD_IMAGE", "NEW_AND_OLD_IMAGES"]
+type StreamView = Literal["KEYS_ONLY", "NEW_IMAGE", "OLD_IMAGE", "NEW_AND_OLD_IMAGES"]
 DISABLED_STREAM_SECONDS = 86_400
 """How long a stream can be read after it was disabled."""
 
@@ -116,7 +114,7 @@ def label_at(time: float) -> str:
     return datetime.fromtimestamp(time, UTC).isoformat(timespec="milliseconds").removesuffix("+00:00")
 
 
-Precision = Literal["", "MILLISECOND", "MICROSECOND"]
+type Precision = Literal["", "MILLISECOND", "MICROSECOND"]
 KINESIS_LABEL = "kinesis-"
 """Begins the label of a Kinesis destination's stream."""
 UNDELIVERED_DISCARDED = "Changes that had not been delivered were discarded"

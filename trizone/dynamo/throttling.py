@@ -3,19 +3,17 @@
 The texts are those of recorded DynamoDB responses. docs/developing/fidelity.md lists the cases without a recording.
 """
 
-from __future__ import annotations
-
-from typing import Any, Final, Literal, TypeAlias, get_args
+from typing import Any, Final, Literal, get_args
 
 import msgspec
 
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.reasons import Reason
 
-Direction: TypeAlias = Literal["Read", "Write"]
-Cause: TypeAlias = Literal["ProvisionedThroughput", "KeyRangeThroughput", "AccountLimit", "MaxOnDemandThroughput"]
-DIRECTIONS: Final[tuple[Direction, ...]] = get_args(Direction)
-CAUSES: Final[tuple[Cause, ...]] = get_args(Cause)
+type Direction = Literal["Read", "Write"]
+type Cause = Literal["ProvisionedThroughput", "KeyRangeThroughput", "AccountLimit", "MaxOnDemandThroughput"]
+DIRECTIONS: Final[tuple[Direction, ...]] = get_args(Direction.__value__)
+CAUSES: Final[tuple[Cause, ...]] = get_args(Cause.__value__)
 
 PROVISIONED_EXCEEDED: Final = "ProvisionedThroughputExceededException"
 THROTTLING: Final = "ThrottlingException"

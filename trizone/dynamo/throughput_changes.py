@@ -1,7 +1,5 @@
 """When and how often the throughput of a table or index may change, in DynamoDB's words. All checks raise ApiError."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, datetime
 

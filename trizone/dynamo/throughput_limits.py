@@ -3,16 +3,14 @@
 The defaults are the quotas in DynamoDB's developer guide. All rates are capacity units a second.
 """
 
-from __future__ import annotations
-
-from typing import Literal, NamedTuple, TypeAlias
+from typing import Literal, NamedTuple
 
 import msgspec
 
 from trizone.dynamo.table import Index, Table
 from trizone.dynamo.throttling import Cause, Direction
 
-Mode: TypeAlias = Literal["off", "dynamodb"]
+type Mode = Literal["off", "dynamodb"]
 
 
 class Limit(NamedTuple):

@@ -7,13 +7,11 @@ DynamoDB has an older and a current validation layer, which word some errors dif
 gets two texts, they are in that order. Odd grammar in the messages is DynamoDB's.
 """
 
-from __future__ import annotations
-
 import re
 from binascii import a2b_base64, b2a_base64
 from collections.abc import Callable, Iterable, Mapping
 from operator import is_
-from typing import Any, TypeAlias
+from typing import Any
 
 import orjson
 
@@ -22,13 +20,13 @@ from trizone.dynamo.errors import ApiError, request_validation, serialization, v
 from trizone.dynamo.item_scan import scan_item
 from trizone.dynamo.reasons import Reason
 
-AttributeValue: TypeAlias = dict[str, Any]
+type AttributeValue = dict[str, Any]
 """One tagged value, such as {"S": "x"} or {"M": {"a": {"N": "1"}}}."""
 
-Item: TypeAlias = dict[str, AttributeValue]
+type Item = dict[str, AttributeValue]
 """An attribute map."""
 
-ItemView: TypeAlias = Mapping[str, AttributeValue]
+type ItemView = Mapping[str, AttributeValue]
 """An item that is only read. It may be a `LazyItem`, so look up names instead of iterating over its values."""
 
 NESTING_MAX = 32

@@ -5,8 +5,6 @@ the bookmark. That first row is dropped. Offsets count the bytes of the decompre
 on earlier values, and UTF-16 get no bookmarks.
 """
 
-from __future__ import annotations
-
 import codecs
 import io
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 With `ReadOptions.lenient`, it also detects the delimiter, and skips any lines above the header.
 """
 
-from __future__ import annotations
-
 import csv
 import re
 from collections import deque

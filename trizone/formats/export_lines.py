@@ -1,17 +1,15 @@
 """The lines of an export's data files, full and incremental, in DynamoDB JSON and Ion text."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from functools import lru_cache
-from typing import Literal, NamedTuple, TypeAlias
+from typing import Literal, NamedTuple
 
 import orjson
 
 from trizone.dynamo.values import AttributeValue, Item, load
 
-ExportFormat: TypeAlias = Literal["DYNAMODB_JSON", "ION"]
+type ExportFormat = Literal["DYNAMODB_JSON", "ION"]
 
 _IDENTIFIER = re.compile(r"(?!(null|true|false|nan)\Z)[A-Za-z_][A-Za-z0-9_]*")
 
@@ -25,7 +23,7 @@ class ItemChange(NamedTuple):
     new: bytes
 
 
-Records: TypeAlias = Sequence[bytes | ItemChange]
+type Records = Sequence[bytes | ItemChange]
 """Items as canonical JSON, or changes."""
 
 

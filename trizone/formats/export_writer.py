@@ -8,15 +8,13 @@ A live table's pages are verified only some time after they were read. If that f
 file that ended with a verified page. The later files are then in no chain of receipts, and are deleted at the end.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import hashlib
 import io
 from base64 import b64encode
 from collections.abc import AsyncIterator, Awaitable, Callable
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 from isal import isal_zlib
@@ -38,7 +36,7 @@ _RECEIPTS: Final = "_receipts/"
 _GZIP: Final = 31
 """The `wbits` that selects the gzip format."""
 
-RecordSource: TypeAlias = Callable[[bytes], AsyncIterator[RecordPage]]
+type RecordSource = Callable[[bytes], AsyncIterator[RecordPage]]
 """A function that yields the pages after a `RecordPage.position`, or all pages for an empty position."""
 
 

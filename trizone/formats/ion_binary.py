@@ -6,8 +6,6 @@ Each value begins with a descriptor byte. Its high four bits are the type (`kind
 Names and annotations are symbols: indexes into a table that the file defines.
 """
 
-from __future__ import annotations
-
 import io
 import struct
 from collections.abc import Iterator, Mapping

@@ -8,8 +8,6 @@ sees neither tables nor ids: this module prefixes their tokens with `MARK`, whic
 The text is checked in pieces. The "open token" is the end of a piece, held back because the next piece may continue it.
 """
 
-from __future__ import annotations
-
 import io
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Reads items from Amazon Ion, text or binary. Sets are lists with the annotation `$dynamodb_SS`, `_NS` or `_BS`."""
 
-from __future__ import annotations
-
 import io
 from base64 import b64encode
 from collections.abc import Mapping

@@ -5,8 +5,6 @@ An id such as `$10` refers to an entry of the file's symbol table. amazon.ion wo
 replaces the marked symbols in each parsed value.
 """
 
-from __future__ import annotations
-
 from collections.abc import MutableMapping
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ An item is either typed, as {"id": {"S": "a"}}, or plain, as {"id": "a"}. Its pa
 is standard if DynamoDB would accept it; `sdk_values.py` repairs the others. Doubtful values get warnings in `Findings`.
 """
 
-from __future__ import annotations
-
 import json
 from typing import Any, Final
 

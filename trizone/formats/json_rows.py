@@ -4,8 +4,6 @@ ImportTable takes only lines of DynamoDB JSON. With `ReadOptions.lenient`, the f
 read line by line, or as a document whose values may span lines. `json_wrappers.py` finds the items in a document.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ Parsing can turn two bytes of text into a hundred in memory. Each value in an ar
 opening bracket, so these characters, the *marks*, are counted instead.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from trizone.formats.rows import ReadOptions

@@ -3,13 +3,11 @@
 It finds where each value begins and ends, and leaves decoding to the caller.
 """
 
-from __future__ import annotations
-
 import io
 import json
 import re
 from collections.abc import Iterator
-from typing import Final, TypeAlias
+from typing import Final
 
 from trizone.formats.json_size import has_too_many_values
 from trizone.formats.rows import RECORD_BYTES_MAX, TOO_MANY_VALUES, ReadOptions
@@ -20,7 +18,7 @@ TOO_LONG: Final = "The record is larger than 32 MB"
 HEAD_LENGTH: Final = 1 << 16
 """How many characters are read ahead. A value within this length is handled in one piece."""
 
-Outline: TypeAlias = dict[str, str]
+type Outline = dict[str, str]
 """The names of an object's members, each with the start of its value's text."""
 
 _SPACE: Final = re.compile(r"[\s,\ufeff]+")

@@ -7,13 +7,11 @@ The comparison uses the object's outline: its members' names, each with the star
 differently, so most are compared folded: in lower case, without underscores.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterator, Set
 from functools import partial
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from trizone.formats.json_items import JsonItems, decoded
 from trizone.formats.json_text import HEAD_LENGTH, JsonText, Outline, string_at
@@ -27,8 +25,8 @@ LISTS_DIALECT: Final = "lists"
 TABLES_MAX: Final = 2_500
 """DynamoDB's default quota for a region."""
 
-FileRows: TypeAlias = Iterator[FileRow]
-Read: TypeAlias = Callable[["JsonWalker", Outline], FileRows]
+type FileRows = Iterator[FileRow]
+type Read = Callable[[JsonWalker, Outline], FileRows]
 """A function that consumes the next object, given its folded outline, and yields the rows in it."""
 
 _CURSORS: Final = {"lastevaluatedkey", "nexttoken", "lastkey"}

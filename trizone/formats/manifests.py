@@ -4,8 +4,6 @@ An export has gzipped data files and two manifests: `FILES` lists the data files
 A key is a file's path in the bucket. Times are seconds since the epoch. `export_writer.py` uploads the files.
 """
 
-from __future__ import annotations
-
 import hashlib
 from base64 import b32encode, b64encode
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ Numbers keep their digits. Types that JSON lacks are tagged objects, such as {"$
 {"$M": …} wraps a map that looks like one of those.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from typing import Any, Final

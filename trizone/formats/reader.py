@@ -1,19 +1,17 @@
 """Reads a file of any import format, row by row."""
 
-from __future__ import annotations
-
 import csv
 import io
 from collections.abc import Callable, Iterator
 from importlib.util import find_spec
-from typing import IO, TypeAlias
+from typing import IO
 
 from trizone.formats.csv_rows import csv_rows
 from trizone.formats.json_rows import PIECE_LENGTH, json_rows
 from trizone.formats.rows import FileError, Findings, ReadOptions, Rows, error_row
 from trizone.formats.streams import Decompressor, text_lines
 
-_Split: TypeAlias = Callable[[io.BufferedReader, str, int], Iterator[str]]
+type _Split = Callable[[io.BufferedReader, str, int], Iterator[str]]
 
 
 def read_rows(

@@ -3,17 +3,15 @@
 A record is one entry of a file, such as a line of JSON. A reader turns it into a row, which has an item or an error.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
-from typing import Any, Final, Literal, TypeAlias
+from typing import Any, Final, Literal
 
 import msgspec
 
 from trizone.dynamo.table import ScalarType
 
-Format: TypeAlias = Literal["DYNAMODB_JSON", "ION", "CSV", "XLSX"]
-Compression: TypeAlias = Literal["NONE", "GZIP", "ZSTD"]
+type Format = Literal["DYNAMODB_JSON", "ION", "CSV", "XLSX"]
+type Compression = Literal["NONE", "GZIP", "ZSTD"]
 
 RECORD_BYTES_MAX: Final = 4 << 20
 """An item of 400 KB takes up to 2.9 MB as JSON."""
@@ -114,7 +112,7 @@ class Findings(msgspec.Struct):
         self.notes.setdefault(kind, (line, text))
 
 
-Rows: TypeAlias = Iterator[FileRow | None]
+type Rows = Iterator[FileRow | None]
 """A file's rows. Readers yield None for skipped input, such as a blank line, so that no `next` call takes long."""
 
 

@@ -5,8 +5,6 @@ Java, Ruby and Data Pipeline spell the tags in other cases, Go and .NET fill the
 values, and JavaScript and Python write bytes in their own ways. DuckDB writes null for what an item lacks.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 from base64 import b64encode

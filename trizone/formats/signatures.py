@@ -1,7 +1,5 @@
 """Identifies an import file by its first bytes, if its name shows no format or its first row cannot be read. Pure."""
 
-from __future__ import annotations
-
 import codecs
 import re
 from typing import Final, NamedTuple

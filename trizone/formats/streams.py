@@ -1,7 +1,5 @@
 """Decompresses and decodes input files as they are read."""
 
-from __future__ import annotations
-
 import codecs
 import io
 from collections.abc import Callable, Iterator

@@ -4,16 +4,14 @@ A column is an attribute with one type, such as "price (N)". An apostrophe in fr
 that splits at semicolons or tabs ignores our quotes, so a formula after such a character gets an apostrophe too.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
-from typing import Final, TypeAlias
+from typing import Final
 
 from trizone.dynamo.values import AttributeValue, Item
 from trizone.formats.plain_json import parse_plain, plain_text
 
-Column: TypeAlias = tuple[str, str]
+type Column = tuple[str, str]
 """An attribute's name and type."""
 
 _HEADING: Final = re.compile(r"(.+) \((S|N|B|BOOL|NULL|L|M|SS|NS|BS)\)", re.DOTALL)

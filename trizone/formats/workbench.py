@@ -1,7 +1,5 @@
 """Translates a table of a NoSQL Workbench model into the input of CreateTable. Pure."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from trizone.dynamo.definition.members import attribute_definitions, key_schema

@@ -7,8 +7,6 @@ make the write. SDKs spell members differently, so names are compared folded: in
 line in the file, for messages.
 """
 
-from __future__ import annotations
-
 from base64 import b64decode
 from typing import Any, Final
 

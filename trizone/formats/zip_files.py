@@ -1,7 +1,5 @@
 """Opens a zip archive or a workbook, with the checks of its directory that `zipfile` leaves out."""
 
-from __future__ import annotations
-
 import struct
 import zipfile
 import zlib

@@ -5,10 +5,7 @@ requires both sets of voters. When that commits, the leader switches to the new 
 only in the old set leave.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
-from typing import TypeAlias
 
 from trizone.replication.membership import Member, Membership
 
@@ -34,7 +31,7 @@ class Promote:
     voters: tuple[int, ...]
 
 
-Change: TypeAlias = AddLearner | RemoveLearner | Promote
+type Change = AddLearner | RemoveLearner | Promote
 
 
 def apply_change(membership: Membership, change: Change) -> Membership:

@@ -5,8 +5,6 @@ reads the times of answered beats, on which leases rest. To *enrol* a partition 
 led here in some epoch (Raft's term).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from trizone.replication.heartbeats import FollowerBeats, LeaderBeats

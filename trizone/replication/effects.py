@@ -6,8 +6,6 @@ Raft's term, and a position is its log index.
 A *lane* is the shell's stream of Appends to one peer. The `Contact` is the replica's link to its node's heartbeats.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import msgspec

@@ -7,8 +7,6 @@ confirmation still runs, and the winner must wait that out before it serves. `NE
 of members there are two sets of voters, and `membership.replicas()` lists both.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from trizone.replication.lease import NEVER

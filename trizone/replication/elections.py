@@ -13,8 +13,6 @@ restarted and may have lost the end of its log; it then counts only in a unanimo
 is left of the lease that the voter last confirmed, which the winner must wait out.
 """
 
-from __future__ import annotations
-
 from trizone.replication import transitions
 from trizone.replication.effects import NOTHING, Effects, EffectsBuilder, HardState
 from trizone.replication.election import Ballot

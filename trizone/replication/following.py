@@ -8,8 +8,6 @@ replica* (`state.log_only`) keeps the log but applies nothing; `message.held` te
 `state.ballot` is set while this replica campaigns.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from trizone.replication import transitions

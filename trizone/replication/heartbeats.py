@@ -16,8 +16,6 @@ Invariants:
 - A follower remembers its last answer for a partition until that lease is over, even after it leaves `_covered`.
 """
 
-from __future__ import annotations
-
 import struct
 from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterable

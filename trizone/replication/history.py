@@ -6,8 +6,6 @@ Invariants:
 - When an entry is replaced, its membership is removed, and the previous one is in force again.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Sequence
 

@@ -14,8 +14,6 @@ something in this epoch. Its state is "probing" while the leader looks for where
 that, and "installing" while it needs a snapshot. The *shell* is the host that does the I/O.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from trizone.replication.effects import Fetch

@@ -12,8 +12,6 @@ Nodes may differ in their lease. Each answer names the one that its sender *prom
 than that. A process that restarts with a shorter lease first waits for `Timing.wait_after_restart`.
 """
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from trizone.replication.membership import Membership

@@ -10,8 +10,6 @@ Invariants:
 - The entries in memory are the end of the log, without a gap.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Sequence
 from dataclasses import dataclass

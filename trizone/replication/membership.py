@@ -4,8 +4,6 @@ Members are replicas. Those in neither `voters` nor `old_voters` are learners: t
 quorum. While `old_voters` is not empty, the membership is joint and a quorum needs a majority of each set.
 """
 
-from __future__ import annotations
-
 import struct
 from dataclasses import dataclass
 from itertools import chain

@@ -4,10 +4,8 @@
 incarnations; it never reaches a replica if those do not fit.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 import msgspec
 
@@ -115,7 +113,7 @@ class HandOver:
     epoch: int
 
 
-Message: TypeAlias = VoteRequest | VoteReply | Append | AppendReply | HandOver
+type Message = VoteRequest | VoteReply | Append | AppendReply | HandOver
 
 
 def is_binding_vote(message: Message) -> bool:

@@ -1,7 +1,5 @@
 """Tracks whether a replica needs a snapshot, because it lacks its state or entries that the leader has trimmed."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from trizone.replication.effects import Install

@@ -12,8 +12,6 @@ Invariant: match < next. Up to `match` the peer's log is durable and equal to th
 Only in that case does `match` fall; see `record_rejection`.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Literal
 

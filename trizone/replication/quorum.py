@@ -3,8 +3,6 @@
 During a change of voters the membership is *joint*, and needs a majority of both the old and the new set.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container
 
 from trizone.replication.membership import Membership

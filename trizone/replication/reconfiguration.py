@@ -6,8 +6,6 @@ A change of voters passes through a joint membership (Raft §6), which `transiti
 leader, or 0 if it has acknowledged nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from trizone.replication import transitions

@@ -18,8 +18,6 @@ on a leader, and `ballot` only during a campaign. `transitions.finish` builds th
 now be applied.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import cached_property
 

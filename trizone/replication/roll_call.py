@@ -14,14 +14,12 @@ Invariants:
 - Once it accepts a run, it *retires* the one that it was hearing. So two copies of a disk never both count.
 """
 
-from __future__ import annotations
-
 import struct
 from collections import deque
 from collections.abc import Callable, Iterable
-from typing import Final, TypeAlias
+from typing import Final
 
-Heard: TypeAlias = tuple[int, int]
+type Heard = tuple[int, int]
 """A peer's run, and its highest count of flushes."""
 
 RUN_BITS: Final = 32

@@ -5,8 +5,6 @@ shell calls `append_for` when its stream to that peer (the *lane*) is free. `Lea
 replica that does not lead, nothing is sent.
 """
 
-from __future__ import annotations
-
 from trizone.replication import transitions
 from trizone.replication.effects import Effects, EffectsBuilder, Fetch
 from trizone.replication.elections import Elections

@@ -10,8 +10,6 @@ the replicator's voter for strongly consistent global tables only trims. The fie
 committed entries that can now be applied.
 """
 
-from __future__ import annotations
-
 from trizone.replication import transitions
 from trizone.replication.effects import Covered, Effects, EffectsBuilder
 from trizone.replication.membership import Membership

@@ -4,8 +4,6 @@
 is the host that does the I/O. Replica id 0 means nobody. Times are seconds on the shell's clock.
 """
 
-from __future__ import annotations
-
 from random import Random
 from typing import Literal
 
@@ -20,7 +18,7 @@ from trizone.replication.messages import ALL_LACKED, Lacked
 from trizone.replication.missing import SnapshotNeed
 from trizone.replication.timing import Timing
 
-Role = Literal["leader", "follower", "candidate"]
+type Role = Literal["leader", "follower", "candidate"]
 
 MEMORY_BYTES = 4 * 1024 * 1024
 """Default size of a leader's entry cache for slow peers. Unapplied entries are kept regardless of it."""

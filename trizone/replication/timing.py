@@ -1,7 +1,5 @@
 """The durations that elections and leases rest on, in seconds of a clock that also runs while the machine sleeps."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import Final
 

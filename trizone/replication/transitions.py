@@ -8,8 +8,6 @@ tracks the memberships in the log, and `state.contact` is the link to the node's
 `durable`, given to the shell to apply up to `applying`, and known to equal the leader's up to `matched`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from trizone.replication.changes import leave_joint

@@ -1,7 +1,5 @@
 """Entry point of the replicator process: reads its settings and runs it with the real clock, randomness and network."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import sys

@@ -9,8 +9,6 @@ position it has *taken* that partition's changes, and ignores earlier ones, so a
 a comparison, called *mending*, have no positions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from typing import Final, Protocol
 
@@ -31,7 +29,7 @@ TURN_ROWS: Final = 128
 TURN_BYTES: Final = 512 << 10
 """A partition gets a large request in turns of this size, between which it serves its clients."""
 
-_Rows = Sequence[storage_pb2.RegionalRow]
+type _Rows = Sequence[storage_pb2.RegionalRow]
 _Mend = regions_pb2.MendRequest
 
 

@@ -5,8 +5,6 @@ replicators there, which say whether it is of their cluster. While none of them 
 there is none, the caller counts as a region that has moved.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

@@ -6,8 +6,6 @@ one whose `region` is set. If it is *strong* (strongly consistent), three region
 `Table` with the id 0, stored among the `WITNESSES` records.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Final

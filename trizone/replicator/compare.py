@@ -8,8 +8,6 @@ A partition's *floor* is the highest stamp of a tombstone that it has deleted. A
 region has may be lost or deleted in the other. What happens to it depends on the comparison's `Purpose`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging
@@ -46,7 +44,7 @@ RANGES_AT_ONCE: Final = 8
 RETRY_DELAYS_S: Final = (0.1, 0.2, 0.5, 1.0, 2.0, 4.0)
 """A comparison outlasts an election or a transaction's lock, since it would have to start over."""
 
-_Rows = Sequence[storage_pb2.RegionalRow]
+type _Rows = Sequence[storage_pb2.RegionalRow]
 _Mend = regions_pb2.MendRequest
 
 _log = logging.getLogger(__name__)

@@ -3,8 +3,6 @@
 `cluster/catalog/copied_files.py` explains the records. A table that fails the check waits on for its refill.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Container
 

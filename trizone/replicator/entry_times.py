@@ -4,8 +4,6 @@ The table has one such *entry* per region. When regions disagree, the entry with
 clock must not date one in the future.
 """
 
-from __future__ import annotations
-
 from trizone.cluster.runtime.clock import Clock, Trust
 
 

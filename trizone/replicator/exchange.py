@@ -13,8 +13,6 @@ miss the callee replies with `not_known`, and the caller's next request has the 
 This module sends nothing and merges nothing; `membership.py` does both.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from hashlib import blake2b
 

@@ -18,8 +18,6 @@ The link reports these conditions in its `state`:
 - *filled*: the region has received the items that existed before it joined.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import defaultdict

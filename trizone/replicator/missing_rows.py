@@ -4,8 +4,6 @@ The question arises only if this region has no tombstone that beats the item, an
 high as the item's. Any other missing item is simply copied.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 from trizone.cluster.wire.storage_pb2 import RegionalRow

@@ -1,7 +1,5 @@
 """Calls the replicators of other regions, failing over between each region's addresses."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterable
 from typing import Final

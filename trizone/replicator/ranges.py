@@ -1,7 +1,5 @@
 """Reads the checksums and rows of ranges of key hashes in this region, for its own comparisons and those of others."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from itertools import pairwise
 from math import inf

@@ -4,8 +4,6 @@ Releases up to 0.5.0 ended a region's membership when a link had a gap: its entr
 its table. `local` is a table's definition in this region, and `remote` that of its name in another.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

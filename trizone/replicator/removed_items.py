@@ -1,7 +1,5 @@
 """Saves the items that a refill is about to remove or overwrite, in an ordinary table of the same region."""
 
-from __future__ import annotations
-
 import logging
 import re
 from collections.abc import Sequence
@@ -23,7 +21,7 @@ from trizone.replicator.naming import PartitionCaller, succeeded
 NAME_CHARACTERS_MAX: Final = 255
 _HOUR_MS: Final = 3_600_000
 
-_Rows = Sequence[storage_pb2.RegionalRow]
+type _Rows = Sequence[storage_pb2.RegionalRow]
 
 _log = logging.getLogger(__name__)
 

@@ -4,8 +4,6 @@ The replicator that gets the command passes it on to the table's other regions. 
 `refills.py` does the rest. Both commands may be repeated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 
 from trizone.cluster.runtime.clock import Clock

@@ -5,8 +5,6 @@ like any other. So tombstones are also aged by their position: each change up to
 the partition's clock showed there.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

@@ -11,8 +11,6 @@ So there are two kinds of settings. `with_newer_settings` merges the *shared* on
 read and write those of a *single replica*, such as its tags and deletion protection (`ReplicaSettings`).
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from trizone.dynamo.regions import AHEAD_MS_MAX, REQUEST_S, settings_of, with_settings

@@ -4,8 +4,6 @@ A link sends one partition's changes to one region. A journal is the log of a ta
 replicator of a region owns its journals, while the others are on *standby*.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Final, Protocol

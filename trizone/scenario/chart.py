@@ -1,7 +1,5 @@
 """Draws the chart of a scenario's report as SVG: faults, events, rate, latency and errors on one time axis."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from html import escape

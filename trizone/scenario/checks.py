@@ -1,7 +1,5 @@
 """Defines the result of one check in a scenario's report, and collects the evidence for it during the run."""
 
-from __future__ import annotations
-
 import threading
 from typing import NamedTuple
 

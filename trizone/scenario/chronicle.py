@@ -1,19 +1,17 @@
 """Records the faults, events and traffic of a scenario's run for its report, and prints them as progress."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
-from typing import Literal, NamedTuple, TypeAlias
+from typing import Literal, NamedTuple
 
 from trizone.scenario.traffic import TrafficSeries
 from trizone.toolkit.terminal.text import printable
 
 EVENTS_MAX = 5_000
-EventKind: TypeAlias = Literal["down", "leader", "rebuild", "recovery", "note"]
+type EventKind = Literal["down", "leader", "rebuild", "recovery", "note"]
 
 
 @dataclass

@@ -1,7 +1,5 @@
 """Reads and validates a scenario: a TOML file with a timeline of faults, and what clients expect despite them."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated, Any, NamedTuple
 
@@ -16,7 +14,7 @@ LIBRARY = Path(__file__).with_name("library")
 WORKLOAD = "@workload"
 """As a fault's `table`, it stands for the workload's tables. No table can have this name."""
 
-_Seconds = Annotated[float, Meta(gt=0, le=3600)]
+type _Seconds = Annotated[float, Meta(gt=0, le=3600)]
 
 
 class Expectations(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -7,8 +7,6 @@ retries. Items are compared as canonical bytes, and `_ABSENT` stands for a missi
 Only attempts whose outcome is "done" or "unknown" can have had an effect, and of those, the unknown ones are `failed`.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -9,8 +9,6 @@ A cluster is *whole* if all its processes answer and all its partitions are heal
     exit_code = publish(experiment.report("name", "description"), Path("report.html"))
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress

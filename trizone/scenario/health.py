@@ -4,8 +4,6 @@ A process is *silent* if it did not answer when the status was collected. A part
 replicas changes, and its `epoch` rises with each election. Auto-admin is the control plane.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 

@@ -4,11 +4,9 @@ A *call* is a request, or one member of a batch. It stays open after a retryable
 retry. This recognizes the retries of every SDK and those of the program's own loops.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
-from typing import Any, Literal, NamedTuple, TypeAlias
+from typing import Any, Literal, NamedTuple
 
 import orjson
 
@@ -16,7 +14,7 @@ from trizone.api.partiql.parse import parse
 from trizone.api.partiql.statements import source_of
 from trizone.api.table_names import table_name
 
-Outcome: TypeAlias = Literal["done", "refused", "retryable", "unknown"]
+type Outcome = Literal["done", "refused", "retryable", "unknown"]
 """`refused` is a final answer, such as a failed condition. After `unknown`, a write may have been applied."""
 
 NO_REPLY = "no reply"

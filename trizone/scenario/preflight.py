@@ -4,8 +4,6 @@ A *strike* is a fault that can take replicas out of service. Strikes in two zone
 majority, so they must not overlap.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import msgspec

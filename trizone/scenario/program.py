@@ -3,8 +3,6 @@
 `is_shared` means that the cluster was already running, rather than created for this run.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

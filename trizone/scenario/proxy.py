@@ -1,7 +1,5 @@
 """Forwards the requests of a scenario's program to the cluster, and records each outcome as the program saw it."""
 
-from __future__ import annotations
-
 import http.client
 import os
 import socket

@@ -1,7 +1,5 @@
 """Renders a scenario's report: for the terminal, as JSON, and as one HTML file without scripts or outside resources."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict

@@ -1,7 +1,5 @@
 """Runs a scenario: on a temporary or a running cluster, with the built-in workload or a program."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial

@@ -6,8 +6,6 @@ A `TableStart` has the items that were read beforehand, and says whether they ar
 of the program's attempts at one request.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import closing, suppress
 

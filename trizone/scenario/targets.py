@@ -5,8 +5,6 @@ The *workload* is the scenario's client, and the table name `WORKLOAD` stands fo
 written with the names of a default local cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec.structs import replace

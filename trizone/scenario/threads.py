@@ -1,7 +1,5 @@
 """Repeats work in the background of a run."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable

@@ -4,8 +4,6 @@ A *strike* is a fault that can take replicas out of service. A *shared* cluster 
 such a cluster, the timeline pauses before it strikes another zone, until the cluster has recovered.
 """
 
-from __future__ import annotations
-
 import time
 from collections import deque
 from collections.abc import Callable, Sequence

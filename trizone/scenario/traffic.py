@@ -3,8 +3,6 @@
 A *request* is one attempt. A *call* is a first attempt together with its retries.
 """
 
-from __future__ import annotations
-
 import math
 import threading
 from collections import Counter

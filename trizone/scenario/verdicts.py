@@ -3,8 +3,6 @@
 A *call* is the list of attempts at one request. It is *abandoned* if its last attempt still needed a retry.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

@@ -5,8 +5,6 @@ processes, is rebuilt on an emptied node, scrubbed and backed up, and grows unti
 with 1 if an item is wrong or a limit is missed.
 """
 
-from __future__ import annotations
-
 import argparse
 import shutil
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ A request's latency counts from when it was due. Clients make up for only a seco
 the slowest request rather than in the percentiles.
 """
 
-from __future__ import annotations
-
 import asyncio
 import multiprocessing
 import random

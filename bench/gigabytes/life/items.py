@@ -4,8 +4,6 @@ An item's version rises only once its put is acknowledged. No two writers share 
 `OVERWRITTEN` belong to the steps, and the others, once they are loaded, to the clients.
 """
 
-from __future__ import annotations
-
 import mmap
 from collections.abc import Sequence
 from functools import cache

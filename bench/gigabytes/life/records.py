@@ -1,7 +1,5 @@
 """What a run has measured, as it is saved and shown, and the limits that it must keep. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 import msgspec

@@ -1,7 +1,5 @@
 """The steps of a partition's life, and what is recorded of each."""
 
-from __future__ import annotations
-
 import re
 import sys
 import time

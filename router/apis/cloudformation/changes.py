@@ -6,8 +6,6 @@ each operation, which makes earlier change sets obsolete. To *adopt* is to make 
 stack is saved by compare-and-set, so `save` and `begin` return False if another request was first.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Final
 

@@ -5,8 +5,6 @@ Members that are None are left out of the XML. `hide_in_value` masks the values 
 AWS lacks, such as Skipped, Loss and AtRisk, are for Trizone's own client.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any, Final
 

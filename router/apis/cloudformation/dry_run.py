@@ -1,7 +1,5 @@
 """Checks a stack's request with the operations' own rules and without effect, so that a plan shows what must fail."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 from typing import Any, Final
 

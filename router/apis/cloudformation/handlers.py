@@ -1,7 +1,5 @@
 """Dispatches each CloudFormation operation to the function that implements it."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from trizone.router.apis.cloudformation import changes, descriptions

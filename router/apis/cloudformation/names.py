@@ -3,8 +3,6 @@
 A change set's ARN ends in its stack's name, so that a request can be authorized without looking the change set up.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final
 

@@ -5,8 +5,6 @@ a policy depends on them. A Deny always refuses the request. A missing Allow onl
 and nothing for `Need.OPTIONAL`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Decodes the members of CloudFormation's requests from the forms of the Query protocol."""
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final
 from urllib.parse import unquote_to_bytes

@@ -7,8 +7,6 @@ A member in `INPUTS` is applied, or ignored if it concerns what Trizone lacks, s
 All others are refused.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 

@@ -1,7 +1,5 @@
 """The operations of DynamoDB, one per file. Those without a file get `UnknownOperationException`."""
 
-from __future__ import annotations
-
 from trizone.api.shapes.model import DYNAMODB_TARGET, shapes
 from trizone.router.apis.discovery import specs_in
 from trizone.router.core.api import Api

@@ -5,8 +5,6 @@ node, and is answered. One with an error skips the later stages, and does not st
 at whose `yield` a large request lets others run.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any
 

@@ -4,8 +4,6 @@
 how UnprocessedKeys returns it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass, field

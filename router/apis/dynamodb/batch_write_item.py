@@ -5,11 +5,9 @@ into the request's order. A `row` is an item's encoded key. By a write's operati
 recognizes a retry. `Steps` are generators, at whose `yield` a large request lets others run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import Any, TypeAlias
+from typing import Any
 
 import msgspec
 import orjson
@@ -43,7 +41,7 @@ REQUESTS_MAX = 25
 GROUP_BYTES = 512 << 10
 """Members of one partition share a request and an entry of its log, up to this many bytes of items."""
 
-_Result: TypeAlias = storage_pb2.Reply | storage_pb2.ActionResult | ApiError
+type _Result = storage_pb2.Reply | storage_pb2.ActionResult | ApiError
 _DONE = storage_pb2.ActionResult()
 """The result of a successful member when no sizes are needed."""
 

@@ -1,7 +1,5 @@
 """CancelBulkOperation."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -1,7 +1,5 @@
 """CreateGlobalTable (version 2017.11.29)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from trizone.dynamo.errors import ApiError

@@ -1,7 +1,5 @@
 """DeleteTable."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from trizone.api.tables.index_updates import check_global_indexes_built, check_table_deletable

@@ -1,7 +1,5 @@
 """DescribeContributorInsights."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from trizone.api.tables.contributor_insights import description, find_index

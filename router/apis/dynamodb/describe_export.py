@@ -1,7 +1,5 @@
 """DescribeExport."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from trizone.router.access.permissions import on_arn

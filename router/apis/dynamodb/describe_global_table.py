@@ -1,7 +1,5 @@
 """DescribeGlobalTable (version 2017.11.29)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from trizone.router.access.table_permissions import on_global_table

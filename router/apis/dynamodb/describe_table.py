@@ -1,7 +1,5 @@
 """DescribeTable."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """DescribeTimeToLive."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from trizone.router.core.context import RequestContext

@@ -1,7 +1,5 @@
 """ExecuteStatement: one PartiQL statement."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from trizone.api.partiql.parse import parse

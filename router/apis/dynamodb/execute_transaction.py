@@ -4,8 +4,6 @@ The statements are compiled into the same reads and actions as those of Transact
 are generators, at whose `yield` a large request lets others run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any

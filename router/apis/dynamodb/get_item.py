@@ -1,7 +1,5 @@
 """GetItem: reads one item, or parts of it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """ImportTable."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -1,7 +1,5 @@
 """ListBulkOperations."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from trizone.router.core.context import RequestContext

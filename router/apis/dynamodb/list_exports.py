@@ -1,7 +1,5 @@
 """ListExports."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

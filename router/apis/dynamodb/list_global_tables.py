@@ -1,7 +1,5 @@
 """ListGlobalTables (version 2017.11.29)."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from trizone.router.core.context import RequestContext

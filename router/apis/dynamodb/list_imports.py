@@ -1,7 +1,5 @@
 """ListImports."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

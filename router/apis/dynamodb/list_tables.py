@@ -1,7 +1,5 @@
 """ListTables."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """ListTagsOfResource."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from trizone.api.tables.attachments import attachments_of

@@ -4,8 +4,6 @@ The gateway calls `plan` with a body that has passed the service model's checks.
 that owns the item's key. That partition's leader evaluates the condition, if there is one.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from trizone.api.members import one_item

@@ -4,8 +4,6 @@ The key condition becomes a range of *row keys*, the encoded keys by which nodes
 or index to read, and `target.rows` the table that stores its rows. Usually one call to one partition fills the page.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

@@ -3,8 +3,6 @@
 A backup's `source` says where its data is in the archive, and is None until that has been recorded.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

@@ -4,8 +4,6 @@ Rows are ordered by the hash of their partition key, and a segment is a range of
 or index to read, and `target.rows` the table that stores its rows.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from trizone.api.members import row_range

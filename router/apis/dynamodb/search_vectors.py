@@ -4,8 +4,6 @@ Each partition returns its nearest rows, and `BestHits` merges them. A partition
 *remainder*, which is read as long as it may hold a better row.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any, Final
 

@@ -3,8 +3,6 @@
 A `StrictRule` is a restriction of DynamoDB that Trizone enforces only with the setting `strict`.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

@@ -4,8 +4,6 @@ This file validates the request and builds the response; `read_together` takes t
 which a large request interrupts to let others run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any

@@ -4,8 +4,6 @@ This file validates the actions and builds their messages to storage nodes; `Coo
 generators, at whose `yield` a large request lets others run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from hashlib import blake2b
 from typing import Any

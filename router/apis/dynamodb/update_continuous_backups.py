@@ -4,8 +4,6 @@
 *window* is the period for which it can be restored from there.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import Any
 

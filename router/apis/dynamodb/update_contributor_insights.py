@@ -1,7 +1,5 @@
 """UpdateContributorInsights."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from trizone.api.tables.contributor_insights import find_index, summary, with_insights

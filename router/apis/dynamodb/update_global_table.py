@@ -1,7 +1,5 @@
 """UpdateGlobalTable (version 2017.11.29)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

@@ -1,7 +1,5 @@
 """UpdateGlobalTableSettings (version 2017.11.29): billing and write capacity, which all replicas share."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import orjson

@@ -3,8 +3,6 @@
 The plan is one call to the partition that owns the item's key, whose leader evaluates the condition and the update.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from trizone.api.members import one_item

@@ -1,7 +1,5 @@
 """UpdateKinesisStreamingDestination."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from trizone.dynamo.table import Precision

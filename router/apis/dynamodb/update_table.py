@@ -5,8 +5,6 @@ CloudFormation stack has a `context.fixed_id`. A *strong* table is a global tabl
 has a `journal`. `table.region` is the local region of a global table.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

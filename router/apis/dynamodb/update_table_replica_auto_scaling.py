@@ -4,8 +4,6 @@ A *dimension* is the read or write capacity of the table (index "") or of a glob
 and the policy by which it scales.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, Final
 

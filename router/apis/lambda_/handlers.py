@@ -3,8 +3,6 @@
 A mapping is a record in the catalog, and its progress is in an internal table. All operations raise ApiError.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The API of Lambda. Its operations are imported when the first is used."""
 
-from __future__ import annotations
-
 from trizone.api.shapes.validation import compile_service
 from trizone.cluster.runtime.imports import LazyMapping
 from trizone.router.apis.lambda_.protocol import ROUTES, LambdaProtocol

@@ -3,8 +3,6 @@
 Routers read a mapping's stream without a role. So whoever chooses what is sent where must be allowed to read it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

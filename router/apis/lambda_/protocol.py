@@ -1,7 +1,5 @@
 """Lambda's REST-JSON protocol: the method and the path name the operation, and a header names the error."""
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final
 from urllib.parse import parse_qsl, unquote

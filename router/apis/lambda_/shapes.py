@@ -1,7 +1,5 @@
 """The members of requests: those of Lambda's service model that apply to DynamoDB streams, and Trizone's `Local`."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from trizone.dynamo.errors import invalid_parameter

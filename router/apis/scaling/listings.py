@@ -4,11 +4,9 @@ A *target* has the scaling settings of the read or write capacity of a table or 
 sort keys that end in `RegisteredTarget.order`. A NextToken is the page's last key in base64.
 """
 
-from __future__ import annotations
-
 from base64 import b64decode, b64encode
 from collections.abc import Iterator, Mapping
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from trizone.api.scaling import names
 from trizone.api.scaling.settings import CONFIGURATION, describe_configuration
@@ -20,7 +18,7 @@ from trizone.dynamo.table import ScalableTarget, ScheduledAction
 from trizone.router.apis.scaling.protocol import ResourceError
 from trizone.router.core.context import RequestContext
 
-Body: TypeAlias = dict[str, Any]
+type Body = dict[str, Any]
 
 PAGE_MAX: Final = 50
 POLICIES_PAGE: Final = 10

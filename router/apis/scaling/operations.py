@@ -1,7 +1,5 @@
 """The API of Application Auto Scaling: its implemented operations, and their permissions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from trizone.api.arns import Arns

@@ -1,7 +1,5 @@
 """How Application Auto Scaling's responses differ from DynamoDB's on the wire."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import orjson

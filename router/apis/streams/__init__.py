@@ -1,7 +1,5 @@
 """The operations of DynamoDB Streams, one per file."""
 
-from __future__ import annotations
-
 from trizone.api.shapes.model import shapes
 from trizone.router.apis.discovery import specs_in
 from trizone.router.core.api import Api

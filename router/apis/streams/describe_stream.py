@@ -1,7 +1,5 @@
 """DescribeStream."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

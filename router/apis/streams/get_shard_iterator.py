@@ -5,8 +5,6 @@ while it is open. All acknowledged writes are at or below `applied`. One positio
 `number` counts.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

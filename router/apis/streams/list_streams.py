@@ -1,7 +1,5 @@
 """ListStreams."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from typing import Any
 

@@ -1,7 +1,5 @@
 """GetCallerIdentity, from which Terraform's provider takes the account for the ARNs and ids that it builds."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from trizone.api.http.messages import HttpRequest

@@ -5,8 +5,6 @@ space below which clients' growing writes are refused. The *ballast* is a file a
 space for writes that must succeed. A split *seals* (closes) a *parent* partition and passes its rows to two *children*.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 from typing import Final, NamedTuple
 

@@ -9,8 +9,6 @@ A peer's snapshot has one more step: it is *recorded* in the log before the swap
 *Operation ids* are what a state machine remembers of recent writes, to recognise their retries.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import AsyncExitStack, asynccontextmanager, contextmanager, nullcontext

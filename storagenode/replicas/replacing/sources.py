@@ -4,8 +4,6 @@ A replica's *state* is the content of its store as of some *position* in its log
 each fill in the `Offers` that they know of. The log *continues* a state if it still has all entries after it.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ positions of the store, the snapshots and the log, and returns a *plan*: what to
 now (`Cause.START`) or while the node serves. The registry calls `StoreStarter.start` for each replica that has items.
 """
 
-from __future__ import annotations
-
 import logging
 from math import inf
 

@@ -6,8 +6,6 @@ replica's `own`, or was downloaded from a peer; a download counts as *installed*
 `start.py` executes the plan.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from trizone.storagenode.replicas.replacing.causes import Cause

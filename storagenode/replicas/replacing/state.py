@@ -13,8 +13,6 @@ first store, calls only `swap`. A build that is running then moves to cleaning, 
 Beside that, the replica may *await* a snapshot. Other replacements go on, as a download can take long or fail.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 from typing import NamedTuple
 

@@ -7,8 +7,6 @@ A cluster that was copied or rolled back reuses log positions for other writes. 
 names its *mark*: the position and checksum of its last change. The archiver sends it back, and `continues` checks it.
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 from typing import Final
 

@@ -14,8 +14,6 @@ The child of a split inherits each cursor and backfill, but no change row. The c
 entry, and stays there until the reader has finished the parent.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace

@@ -8,8 +8,6 @@ backfill a new region or index. A *stamp* is a hybrid logical timestamp, and a *
 A *store key* is one byte for the kind of row, followed by the item's row key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import closing
 from hashlib import blake2b

@@ -4,8 +4,6 @@ A *change row* is stored under the log position of its entry. It holds an item b
 `Touch`, which lists the keys of existing items for a backfill. The feeds of indexes, regions and the archive read them.
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 from itertools import accumulate
 from typing import Final, NamedTuple

@@ -7,8 +7,6 @@ Named row "expired LABEL", little endian: the trim position (8 bytes), and that 
 or zeros. It stays when a partition forgets an ended stream, until the table no longer lists the stream.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Mapping
 from contextlib import closing

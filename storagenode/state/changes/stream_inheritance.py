@@ -5,8 +5,6 @@ The earlier records and shards stay with the parent. But a child begins with a c
 opened, in milliseconds, except that a stream's very first shard has the id 0.
 """
 
-from __future__ import annotations
-
 from trizone.dynamo.table import decode_table
 from trizone.storagenode.state.changes import stream_expiry, stream_ranges, stream_shards
 from trizone.storagenode.storage.store import SCHEMA, WriteBatch

@@ -8,8 +8,6 @@ The entry also closes each open shard. It has one byte each of format version an
 `RecoveredCommand` (8 bytes each, little endian). The jumps are a named row, which the children of a split inherit.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable
 from dataclasses import astuple, dataclass

@@ -8,8 +8,6 @@ A *change row* holds an item before and after the write at some log position, so
 also adds them to that batch for the store.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Collection, Mapping
 from contextlib import closing
@@ -41,7 +39,7 @@ class StreamRange(NamedTuple):
         return 0 < self.end <= self.trimmed
 
 
-StreamRanges = Mapping[str, StreamRange]
+type StreamRanges = Mapping[str, StreamRange]
 """By the stream's label."""
 
 

@@ -14,8 +14,6 @@ numbers in brackets are sizes in bytes.
   length of the label (1), the label, then the shards that have expired (8 each).
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Generator
 from contextlib import closing

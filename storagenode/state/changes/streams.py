@@ -12,8 +12,6 @@ positions between `first` and `end`, where an `end` of 0 means still open. Recor
 - Otherwise: up to `limit` records, or with a limit of 0 only the shard's bounds.
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 from itertools import islice
 from typing import Final

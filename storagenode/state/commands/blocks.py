@@ -7,8 +7,6 @@ A BLOCK entry is one byte of format version and one of command (`codec.py`), the
 order, as a MessagePack array.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

@@ -28,11 +28,8 @@ An encrypted table wraps them: see `encrypted`.
 A command's number never changes its meaning (docs/developing/data-format.md).
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable
-from typing import TypeAlias
 
 import msgspec
 
@@ -72,7 +69,7 @@ class SchemaCommand(msgspec.Struct, frozen=True):
     definition: bytes
 
 
-Command: TypeAlias = (
+type Command = (
     WriteCommand
     | writes_command.WritesCommand
     | SchemaCommand

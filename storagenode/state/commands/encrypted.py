@@ -7,8 +7,6 @@ The first two bytes are its associated data. A leader encrypts with the last dat
 it in the log. SCHEMA (table definitions), SEAL (splits) and RECOVERED entries hold no items and stay plain.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from trizone.cluster.encryption.envelope import EnvelopeError, TableCipher

@@ -7,8 +7,6 @@ It consists of the format version and the command's byte. The metadata row "forg
 (u64) of the last such entry. Rows of earlier ids are never loaded again, and later writes delete them a few at a time.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

@@ -14,8 +14,6 @@ Layout, little endian and with sizes in bytes, after one byte of format version 
   and bytes of each key touched. The stage is 1 for the last step, 2 if it opens a round of blocks, and otherwise 0.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

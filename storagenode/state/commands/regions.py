@@ -13,8 +13,6 @@ Layout, little endian and with sizes in bytes, after one byte of format version 
 * CUT_OFF: number of the region (2).
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -8,8 +8,6 @@ After one byte of format version and one byte of command (`codec.py`), each is a
 order is stored: add new ones at the end, with a default.
 """
 
-from __future__ import annotations
-
 from itertools import islice
 
 import msgspec

@@ -11,8 +11,6 @@ Layout, little endian and with sizes in bytes, after one byte of format version 
 * COMMIT and CANCEL: stamp (8), attempt (16), number of keys (2); then for each the length (2) and the key.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Sequence
 from enum import IntEnum

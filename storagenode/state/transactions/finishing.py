@@ -7,8 +7,6 @@ later writes see them before their log entry is applied.
 Unlike writes, these requests are not deduplicated: they act on whichever marks exist by then, so a repeat may matter.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from trizone.cluster.requests.writes import GROUP_BYTES_MAX

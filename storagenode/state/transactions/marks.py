@@ -7,12 +7,9 @@ A mark holds the item's pending write. Marks are replicated state: every replica
 are few, in memory. The leader also sees the changes made by entries *in flight*: proposed, and not yet applied.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator, Mapping
 from contextlib import closing
-from typing import TypeAlias
 
 from trizone.storagenode.state.commands.transactions import Mark, OnCommit
 from trizone.storagenode.state.in_flight import InFlight, InFlightMaps
@@ -24,7 +21,7 @@ _ROW = struct.Struct("<16s16sQBII")
 """The head of a mark's row: transaction, attempt, stamp, action on commit, old size, new size. The body follows."""
 
 
-Changes: TypeAlias = dict[bytes, Mark | None]
+type Changes = dict[bytes, Mark | None]
 """Row key → its new mark, or None to remove the mark."""
 
 

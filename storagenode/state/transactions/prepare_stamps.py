@@ -8,8 +8,6 @@ A commit is *late* if it comes more than `LATE_MS` after its prepare. The partit
 one, so that a promise about undelivered stamps needs no scan of all waiting changes.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from trizone.dynamo import codec

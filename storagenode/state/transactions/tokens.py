@@ -8,8 +8,6 @@ and an *age row* under its log position, by which the oldest are found. Times ar
 *rewind* is a log entry that has set that clock back, and `ClockHistory.ages_from` corrects a time for rewinds.
 """
 
-from __future__ import annotations
-
 import struct
 from collections import deque
 from contextlib import closing

@@ -5,15 +5,11 @@ one write or one transaction. A decision's `calls` says how many of them it cove
 *position* is an index in the partition's Raft log.
 """
 
-from __future__ import annotations
-
-from typing import TypeAlias
-
 import msgspec
 
 from trizone.cluster.wire import storage_pb2
 
-Result: TypeAlias = storage_pb2.WriteReply | storage_pb2.TransactReply
+type Result = storage_pb2.WriteReply | storage_pb2.TransactReply
 """The reply to an accepted write."""
 
 
@@ -47,4 +43,4 @@ class Repeat(msgspec.Struct, frozen=True):
     calls: int = 1
 
 
-Decision: TypeAlias = Propose | Answer | Repeat
+type Decision = Propose | Answer | Repeat

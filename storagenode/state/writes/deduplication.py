@@ -8,13 +8,10 @@ attempt a *tag*, and the log records a *tagged id* beside the operation id. An S
 docs/developing/retries.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from contextlib import closing
 from itertools import takewhile
 from math import inf
-from typing import TypeAlias
 
 from trizone.cluster.wire import storage_pb2
 from trizone.storagenode.state.commands.codec import Command, WriteCommand
@@ -139,7 +136,9 @@ class Deduplication:
         if (proposal := self.in_flight.get(found_by)) is None:
             return Repeat(position, operation_id)
         _, outcome = proposal
-        return Answer(outcome if isinstance(outcome, Result) else reply_from(outcome, operation_id), position)
+        if isinstance(outcome, storage_pb2.WriteReply | storage_pb2.TransactReply):
+            return Answer(outcome, position)
+        return Answer(reply_from(outcome, operation_id), position)
 
     def _was_first_attempt(self, operation_id: int, position: int) -> bool:
         """Return whether the entry at `position` did this operation for a first attempt, so has its tagged id."""
@@ -168,7 +167,7 @@ class Deduplication:
         self.in_flight.pop(0, None)  # id 0 means that a write has no id
 
 
-KnownIds: TypeAlias = Deduplication | IdReader
+type KnownIds = Deduplication | IdReader
 
 
 def _ids_of(calls: Sequence[WriteCall]) -> list[int]:

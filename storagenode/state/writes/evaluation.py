@@ -5,10 +5,7 @@ the other replicas just store it. The router has already validated the request a
 trees. An item's *body* is its canonical JSON; its *stored* bytes add a header.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
-from typing import TypeAlias
 
 import msgspec
 import orjson
@@ -63,7 +60,7 @@ class Refused(msgspec.Struct, frozen=True):
     error: ApiError
 
 
-Outcome: TypeAlias = Changed | Unchanged | Refused
+type Outcome = Changed | Unchanged | Refused
 
 
 def decide_put(put: storage_pb2.Put, old: OldItem) -> Outcome:

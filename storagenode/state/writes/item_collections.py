@@ -4,8 +4,6 @@ An *item collection* is all items with one partition key, whose hash is the star
 *in flight* while its log entry is proposed and not yet applied to the store.
 """
 
-from __future__ import annotations
-
 from trizone.dynamo.keys import HASH_SIZE
 from trizone.storagenode.state.in_flight import InFlight, InFlightMaps
 from trizone.storagenode.storage.store import StoreRows

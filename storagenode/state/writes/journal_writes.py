@@ -5,8 +5,6 @@ write would do, and gets the new rows back later, from the journal. It refuses *
 `PartitionMachine.decide` calls both functions. Their answers need no log entry and wait for none (position 0).
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from trizone.cluster.failures import failure_of

@@ -4,10 +4,8 @@ A retry is answered before any evaluation, so it is neither charged nor throttle
 """
 
 # ruff: noqa: ARG002
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
@@ -16,7 +14,7 @@ from trizone.cluster.wire import storage_pb2
 CONDITION_FAILED: Final = "ConditionalCheckFailedException"
 CONFLICT: Final = "TransactionConflictException"
 
-IndexRowCosts: TypeAlias = Sequence[tuple[int, bytes, float]]
+type IndexRowCosts = Sequence[tuple[int, bytes, float]]
 """For each changed row of a global index: the index's table id, the row key and the write units."""
 
 

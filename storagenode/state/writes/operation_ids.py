@@ -12,8 +12,6 @@ Setting the clock back, a *rewind*, forgets nothing, and neither does a jump bac
 other jump forward counts as time that has passed, so a retry across it can execute again.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable, Sequence
 from typing import Final

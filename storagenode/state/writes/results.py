@@ -4,8 +4,6 @@
 request with several writes. It has either a full result for each, or only two lists of the items' old and new sizes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from trizone.cluster.wire import storage_pb2

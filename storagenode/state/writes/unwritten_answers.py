@@ -10,8 +10,6 @@ An *operation id* is the same in all attempts at a write, but a client may also 
 attempt has a *tag*, while retries have 0. `deduplication.py` compares the tags and positions that are recorded here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

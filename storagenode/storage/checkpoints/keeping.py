@@ -10,8 +10,6 @@ this state and of all later ones; sync the file; durably record the state's meta
 A checkpoint is *relied on* if the log may be trimmed behind it. It then only advances, and nothing here gives it up.
 """
 
-from __future__ import annotations
-
 import errno
 import threading
 from collections.abc import Callable, Iterator

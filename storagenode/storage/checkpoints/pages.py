@@ -6,8 +6,6 @@ list*. A tree's page has a header, the 16-bit offsets of its *nodes* (entries) i
 Integers are in the machine's byte order.
 """
 
-from __future__ import annotations
-
 import struct
 from typing import Final, NamedTuple
 

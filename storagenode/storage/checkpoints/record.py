@@ -9,8 +9,6 @@ It fits in one sector and is overwritten in place. The size and the roots show w
 version is 2 if the log may be trimmed behind the checkpoint, and 1 otherwise.
 """
 
-from __future__ import annotations
-
 import struct
 from contextlib import closing, suppress
 from enum import Enum, auto

@@ -9,8 +9,6 @@ store that is written quickly therefore does without: it is rebuilt in less time
 checkpoint that the log *relies on* is never revoked. Its store's writes wait for the next one instead.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Notices that a signal such as SIGABRT or SIGBUS ended the last run, as LMDB may cause on a damaged page."""
 
-from __future__ import annotations
-
 import faulthandler
 import logging
 import os

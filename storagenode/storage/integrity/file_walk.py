@@ -14,15 +14,13 @@ become a gap. They also do if page 7 was reused, which its header shows, or if a
 LMDB's own reads ever find a row damaged, and what the sweep accepts is what they would have returned.
 """
 
-from __future__ import annotations
-
 import heapq
 import math
 from bisect import bisect_left, insort
 from collections.abc import Callable, Iterable, Iterator
 from enum import Enum, auto
 from itertools import islice
-from typing import Final, TypeAlias
+from typing import Final
 
 from trizone.cluster.runtime.lmdb_pages import FileState
 from trizone.storagenode.storage.integrity.packed_keys import PackedKeys
@@ -40,7 +38,7 @@ DENSE_LEAVES, DENSE_SHARE = 4096, 0.75
 ROWS_PER_BRANCH, ROWS_PER_WINDOW, ROWS_PER_GAP = 48, 192, 16
 """Turn the size of a slice, which is given in rows, into that of each stage."""
 
-CheckRows: TypeAlias = Callable[[Iterable[tuple[bytes, bytes]]], RowCheck]
+type CheckRows = Callable[[Iterable[tuple[bytes, bytes]]], RowCheck]
 """Verifies and sums rows, given as they are stored."""
 
 

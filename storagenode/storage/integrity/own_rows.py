@@ -5,8 +5,6 @@ these rows, and an open store does not read most of them again. Yet no copy of t
 damaged. So every verification of a whole store begins with this check.
 """
 
-from __future__ import annotations
-
 from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys, record_in

@@ -1,7 +1,5 @@
 """A growing list of ascending keys that takes little more memory than their bytes. Pure."""
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_right
 from typing import Final

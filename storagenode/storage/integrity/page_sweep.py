@@ -1,19 +1,17 @@
 """Hands out scattered pages in the order of their file, so that one large read brings many of them. Pure."""
 
-from __future__ import annotations
-
 import heapq
 from array import array
 from bisect import bisect_right
 from collections.abc import Callable, Iterator
-from typing import Final, TypeAlias
+from typing import Final
 
 from trizone.cluster.runtime.lmdb_pages import FileState
 
 WINDOW_BYTES: Final = 256 << 10
 """The most that a cloud volume counts as one operation."""
 
-ReadPages: TypeAlias = Callable[[range], bytes]
+type ReadPages = Callable[[range], bytes]
 """Returns some consecutive pages of a file, or nothing if they cannot all be read."""
 
 

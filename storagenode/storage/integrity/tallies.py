@@ -15,8 +15,6 @@ Older releases copy tallies but do not update them. The row `layout.TALLIED_KEY`
 and a store in another state is tallied again when it opens.
 """
 
-from __future__ import annotations
-
 import struct
 from collections import defaultdict
 from collections.abc import Generator, Iterator

@@ -8,11 +8,9 @@ These functions return None for a page that was reused, or that is unusual in an
 walk then reads the page's keys through LMDB.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from operator import lt
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from trizone.cluster.runtime.lmdb_pages import (
     BRANCH,
@@ -31,7 +29,7 @@ from trizone.storagenode.storage.paging.tree import VALUE_BYTES_MAX
 _UNREADABLE: Final = 0
 """Stands for the leaves below an unusual branch. It is a meta page's number, so it never passes for one of them."""
 
-Subtree: TypeAlias = tuple[int, bytes, bytes]
+type Subtree = tuple[int, bytes, bytes]
 """A page's number, and the bounds low <= key < high of the keys for which lookups lead to it."""
 
 

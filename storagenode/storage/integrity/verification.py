@@ -6,8 +6,6 @@ that the store maintains. A walk is `whole` once it has reached the end, and `vo
 one checks the store as it was at one moment; any other follows the writes.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from trizone.dynamo.codec import CorruptItem

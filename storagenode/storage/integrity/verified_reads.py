@@ -8,22 +8,20 @@ A page that has lost whole rows, or holds an earlier version of itself, passes. 
 (`tallies.py`) and over the whole store (`row_sums.py`) reveal that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Iterable
 from itertools import islice
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import lmdb
 
 from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.storage import layout
 
-Transaction: TypeAlias = Any
+type Transaction = Any
 """LMDB's, or that of a `MemoryEnvironment`. LMDB's type hints do not say that its cursors give bytes."""
-Row: TypeAlias = tuple[bytes, bytes]
+type Row = tuple[bytes, bytes]
 """(key, value). No real key is empty."""
-Verify: TypeAlias = Callable[[bytes, bytes], None]
+type Verify = Callable[[bytes, bytes], None]
 """Checks a row by its checksum. Raises CorruptItem or StoreBroken."""
 
 _NO_ROW: Final = (b"", b"")

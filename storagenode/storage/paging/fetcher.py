@@ -5,8 +5,6 @@ for each store and purpose, and the queues take turns. So a cold table delays an
 each pass one small batch of reads to a thread at a time, which bounds the queue that the log's syncs find at the disk.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Iterable

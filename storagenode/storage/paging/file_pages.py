@@ -1,7 +1,5 @@
 """The pages of one LMDB file, as the kernel's page cache has them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 

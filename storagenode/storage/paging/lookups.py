@@ -1,10 +1,8 @@
 """Describes the rows that some work will use, and the interface by which a store names their missing pages."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from enum import Enum, auto
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 CHECKS_AFTER_MISS: Final = 2_000
 """A store that lacked a page is trusted again after so many lookups in a row have found theirs."""
@@ -52,9 +50,9 @@ class PageRun(NamedTuple):
     pages: range
 
 
-RowLookup: TypeAlias = tuple[bytes, RowAccess] | tuple[bytes, RowAccess, int] | RowRange | BranchRun | PageRun
+type RowLookup = tuple[bytes, RowAccess] | tuple[bytes, RowAccess, int] | RowRange | BranchRun | PageRun
 """One row by its whole key, perhaps with the leaf that was just fetched for it; a range; or the pages of a walk."""
-Extent: TypeAlias = range
+type Extent = range
 """The numbers of consecutive pages, which take one read from the disk."""
 
 

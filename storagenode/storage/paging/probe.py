@@ -5,12 +5,10 @@ probe as it would through the store. It sees only the rows that are in memory, i
 run again once the others are fetched.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Generator, Iterable
 from contextlib import closing
-from typing import Final, TypeAlias, cast
+from typing import Final, cast
 
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.integrity import tallies
@@ -34,7 +32,7 @@ ROUNDS_MAX: Final = 64
 REHEARSED_ROWS, REHEARSED_BYTES = 72, 256 << 10
 """A rehearsal's range is checked in such pieces, after its first row."""
 
-Forecast: TypeAlias = Callable[["RowProbe"], object]
+type Forecast = Callable[["RowProbe"], object]
 """Tells a probe which rows some work will use. It changes nothing else, and may be called several times."""
 
 _log = logging.getLogger(__name__)

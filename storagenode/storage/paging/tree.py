@@ -7,8 +7,6 @@ that nearly empties a leaf touches a sibling.
 Nothing here is verified. Every loop is bounded, and a damaged page only ends the search or leads it astray.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator, Sequence
 from itertools import islice
@@ -51,7 +49,7 @@ _u16: Final = struct.Struct("=H").unpack_from
 _u64: Final = struct.Struct("=Q").unpack_from
 
 _WITHIN_LEAF: Final = (RowAccess.READ, RowAccess.WRITE)
-_Path = list[tuple[bytes, int]]
+type _Path = list[tuple[bytes, int]]
 """The branch pages from the root down, each with the index of the child that was taken."""
 
 

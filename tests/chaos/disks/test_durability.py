@@ -1,7 +1,5 @@
 """An acknowledged write is on the disks of two nodes before its reply leaves, and one lost disk loses nothing."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import subprocess

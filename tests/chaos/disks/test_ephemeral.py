@@ -1,7 +1,5 @@
 """`trizone up --ephemeral` hands a write to the operating system of two nodes before its reply, and syncs nothing."""
 
-from __future__ import annotations
-
 import json
 import time
 from pathlib import Path

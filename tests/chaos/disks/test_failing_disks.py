@@ -1,7 +1,5 @@
 """Real processes whose disks fail, stall and fill up: one sentence, nothing lost, and back once the disk is."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """`trizone up` on real file systems without a free block."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """Nodes that answer heartbeats and cannot write, under load: somebody else leads, and nothing is lost or invented."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

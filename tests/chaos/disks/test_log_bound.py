@@ -1,7 +1,5 @@
 """Of 300 partitions one is written: the others' few old entries do not keep the log from being trimmed."""
 
-from __future__ import annotations
-
 import json
 import re
 import sys

@@ -1,7 +1,5 @@
 """On real processes, the status names a sick node or a broken link, and a mere restore impairs nobody."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 

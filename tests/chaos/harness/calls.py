@@ -1,7 +1,5 @@
 """Single puts and gets, without retries."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

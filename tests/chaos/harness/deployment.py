@@ -1,7 +1,5 @@
 """A region whose processes a test starts one by one from their settings files, each in a version of its choice."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

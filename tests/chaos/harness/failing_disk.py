@@ -1,7 +1,5 @@
 """Disks of real processes that fail on request: `failing_disk.c`, compiled and loaded into a cluster's processes."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """How long writes to a partition stood still."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Sequence
 from itertools import pairwise

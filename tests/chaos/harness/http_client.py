@@ -6,8 +6,6 @@ for DynamoDB by default (`standard` mode): 4 attempts, pauses of random(0, 1) * 
 invocation id.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

@@ -1,7 +1,5 @@
 """Keys that lie in a wanted partition."""
 
-from __future__ import annotations
-
 from itertools import count
 
 from tests.chaos.harness.real_cluster import PartitionView

@@ -1,20 +1,18 @@
 """Killing processes one after the other under load, and measuring what it did to the writers."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass, field
 from random import Random
-from typing import Any, Literal, TypeAlias
+from typing import Any, Literal
 
 from tests.chaos.harness.gaps import longest_gap, percentile
 from tests.chaos.harness.load import TABLE, Load
 from tests.chaos.harness.real_cluster import PartitionView, RealCluster
 from tests.support.waiting import eventually_async
 
-Target: TypeAlias = Literal["storage node", "leader", "frozen leader", "auto-admin", "router", "all"]
+type Target = Literal["storage node", "leader", "frozen leader", "auto-admin", "router", "all"]
 """`leader` is a storage node that leads at least one partition; a `frozen leader` is stopped by SIGSTOP for a while."""
 FROZEN_S = 2.0
 """Longer than a lease and an election: who wakes up after it has been replaced, and does not know it."""

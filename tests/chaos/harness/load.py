@@ -4,8 +4,6 @@ Each writer puts items of its own, new ones and its older ones again, and adds 1
 rests between two requests, so that the cluster and not the test uses the machine.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Sequence

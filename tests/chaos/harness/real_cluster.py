@@ -3,8 +3,6 @@
 Processes are found by what their launcher publishes, and ended, frozen and woken by their ids alone.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """One region of `trizone up --regions` as processes of its own, which a test can kill and start again."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """Whether the replicas of a stopped cluster hold the same rows."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator
 from contextlib import closing
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What a run measured, for the summary and for `--report DIR`."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, field
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Small real file systems in a mount namespace of their own, which ends with the test."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from contextlib import contextmanager, suppress

@@ -4,8 +4,6 @@ A line of `strace -f -ttt -T` is `PID SECONDS name(arguments) = result <SECONDS>
 line is printed comes in two: `name(arguments <unfinished ...>`, then `<... name resumed>rest) = result <SECONDS>`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Iterable, Iterator

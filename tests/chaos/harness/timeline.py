@@ -1,7 +1,5 @@
 """Throughput, errors and leader changes of a run by second, with the faults marked: as JSON, and as a picture."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import time

@@ -4,8 +4,6 @@ Transfers stay within a group, so that its sum never changes. A transfer is sent
 until it succeeds: it has then happened once, and the books say what is on every account.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import Counter

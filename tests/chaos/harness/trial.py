@@ -4,8 +4,6 @@ Two kinds of clients work side by side: writers, whose ledger says what must be 
 of the simulation, whose history is checked for linearizability item by item.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager

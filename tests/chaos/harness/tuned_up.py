@@ -3,8 +3,6 @@
 python -m tests.chaos.harness.tuned_up --data DIR --port N --tuned '{"log_bytes_max": 25165824}'
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -1,7 +1,5 @@
 """The writes that go on during an upgrade, and the check that none is lost."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 

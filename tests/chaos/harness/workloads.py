@@ -1,7 +1,5 @@
 """Runs the simulation's workloads and checkers against real processes."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """A cluster whose zones are network namespaces; the test is where its clients are, in the hub that joins them."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

@@ -6,8 +6,6 @@ FILE is JSON: `hub` is the address of auto-admin; `zones` gives for each zone it
 `advertised` the address (host:port) that others are told of a node, by name, where it is not its own.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

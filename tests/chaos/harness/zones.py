@@ -6,8 +6,6 @@ touched. Namespaces bear the test's process id in their name: what a test that w
 next one.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import re

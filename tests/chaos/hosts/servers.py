@@ -1,7 +1,5 @@
 """The servers of docs/running/by-hand.md, with that page's commands, files and settings."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import shutil

@@ -3,8 +3,6 @@
 The cluster starts as release 288832b with TLS, authentication and an S3 archive. Encryption comes with the upgrade.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

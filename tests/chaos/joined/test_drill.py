@@ -1,7 +1,5 @@
 """`make drill` on a machine without Docker."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.drills import DrillCommand, fetch, printed_address

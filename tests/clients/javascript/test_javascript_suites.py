@@ -4,8 +4,6 @@ A copy has the project's test file several times. After each test, and before it
 for the other one, so both use the table "orders" at the same time.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

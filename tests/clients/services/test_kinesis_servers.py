@@ -1,7 +1,5 @@
 """A Kinesis destination on real servers gets every change, each item's in order."""
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from contextlib import ExitStack

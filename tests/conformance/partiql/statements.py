@@ -1,7 +1,5 @@
 """Runs statements, and fills a table for them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from tests.support.endpoint import Client, Item, key, n, random_name

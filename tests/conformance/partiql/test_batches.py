@@ -1,8 +1,6 @@
 """Several PartiQL statements at once: BatchExecuteStatement and ExecuteTransaction. Numbers are those of the collected
 cases."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """PartiQL: pages of key reads, column names, nesting, and exact error texts."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.conformance.partiql.statements import NOT_WELL_FORMED, filled, items, run

@@ -1,7 +1,5 @@
 """PartiQL through boto3: ExecuteStatement and BatchExecuteStatement. Numbers are those of the collected cases."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Transactions: which faults refuse the request, which cancel it, and their exact texts."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.endpoint import VALIDATION, n, random_name, s

@@ -1,7 +1,5 @@
 """A client token belongs to one request, whatever items it names. Items of two tables never share a partition."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest

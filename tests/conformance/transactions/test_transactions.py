@@ -1,7 +1,5 @@
 """Transactions over tables of several partitions."""
 
-from __future__ import annotations
-
 import re
 import uuid
 from collections.abc import Callable, Iterator

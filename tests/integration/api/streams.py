@@ -1,7 +1,5 @@
 """Creates and follows streams through boto3."""
 
-from __future__ import annotations
-
 import uuid
 from typing import Any
 

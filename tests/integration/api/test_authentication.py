@@ -1,7 +1,5 @@
 """A cluster that enforces: users by `trizone user`, real signers, and everything that must not get in."""
 
-from __future__ import annotations
-
 import gzip
 import http.client
 import json

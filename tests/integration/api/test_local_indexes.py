@@ -1,7 +1,5 @@
 """Local secondary indexes through boto3. Numbers are those of the public cases that Trizone is held to."""
 
-from __future__ import annotations
-
 import asyncio
 import uuid
 from collections.abc import Callable, Iterator

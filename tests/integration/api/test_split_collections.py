@@ -1,7 +1,5 @@
 """One partition key with many sort keys splits, in a table and in its index, and no page of a query changes."""
 
-from __future__ import annotations
-
 import http.client
 from contextlib import closing
 from urllib.parse import urlsplit

@@ -1,7 +1,5 @@
 """DynamoDB Streams through boto3. Numbers are those of the public cases that Trizone is held to."""
 
-from __future__ import annotations
-
 import time
 import uuid
 from collections.abc import Iterator

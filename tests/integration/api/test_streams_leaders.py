@@ -1,7 +1,5 @@
 """A reader by the Kinesis Client Library's rules while leaders change: every change once, in order per item."""
 
-from __future__ import annotations
-
 import asyncio
 from itertools import count
 from pathlib import Path

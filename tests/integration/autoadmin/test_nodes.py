@@ -1,7 +1,5 @@
 """Admin/Nodes: listing, draining and removing storage nodes, with stand-ins for them."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Auto-admin as a process of its own."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 import socket

@@ -1,7 +1,5 @@
 """Nodes' sessions with auto-admin, routers' watches, restarts and a lost disk."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """Tables made, changed and dropped through auto-admin, over the in-memory network."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import AsyncIterator

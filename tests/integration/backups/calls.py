@@ -1,7 +1,5 @@
 """Writes, backs up and reads tables through boto3."""
 
-from __future__ import annotations
-
 import pytest
 from botocore.exceptions import ClientError
 

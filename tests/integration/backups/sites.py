@@ -1,7 +1,5 @@
 """Clusters of `trizone up` that follow each other on one archive."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Backups, restores and exports of the past through boto3, with the archive in a folder."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import time

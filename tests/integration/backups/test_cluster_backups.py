@@ -1,7 +1,5 @@
 """The procedure of docs/running/cluster-backups.md after all disks are lost."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import signal

@@ -1,7 +1,5 @@
 """`trizone archive verify`, cluster restores from damaged or shared archives, and restores into another region."""
 
-from __future__ import annotations
-
 import json
 import shutil
 

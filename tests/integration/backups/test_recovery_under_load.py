@@ -1,7 +1,5 @@
 """Real processes under 500 writes a second: restored moments match the history of acknowledged writes."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

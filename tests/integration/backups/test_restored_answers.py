@@ -1,7 +1,5 @@
 """Compares every Describe, List and Get answer of a cluster that uses every feature, before and after its restore."""
 
-from __future__ import annotations
-
 import json
 import re
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Stacks, mappings and Kinesis destinations in cluster backups and restores."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shlex

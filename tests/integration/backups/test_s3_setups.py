@@ -1,7 +1,5 @@
 """Exports and imports in buckets with common restrictions. A bucket's name selects one, in a mock of S3 on loopback."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections import defaultdict

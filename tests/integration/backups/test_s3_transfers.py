@@ -1,7 +1,5 @@
 """Object stores, exports and imports on a real S3-compatible server."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

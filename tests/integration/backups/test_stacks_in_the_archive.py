@@ -1,7 +1,5 @@
 """Cluster backups and restores whose stacks cannot be read, are damaged, or pass through mutual TLS."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 

@@ -1,7 +1,5 @@
 """`trizone table export` and `import` against a cluster that checks signatures."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import gzip

@@ -1,7 +1,5 @@
 """`trizone table import` with the models, requests and dumps of other tools."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import tarfile

@@ -1,7 +1,5 @@
 """Exports, imports and bulk puts through boto3, with folders as buckets."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import gzip

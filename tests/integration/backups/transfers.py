@@ -1,7 +1,5 @@
 """Starts exports and imports, and reads their results."""
 
-from __future__ import annotations
-
 import json
 import time
 import uuid

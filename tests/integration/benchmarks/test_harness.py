@@ -1,7 +1,5 @@
 """The load harness loads, measures every workload, and counts what goes wrong."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import signal

@@ -1,7 +1,5 @@
 """The latency benchmark keeps its arrival rate, reports what it measured, and runs every activity."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

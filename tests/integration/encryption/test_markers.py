@@ -1,7 +1,5 @@
 """Searches all that three regions have stored or logged for the names and values of attributes."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

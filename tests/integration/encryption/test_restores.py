@@ -1,7 +1,5 @@
 """An encrypted archive after its cluster is lost, and from another region."""
 
-from __future__ import annotations
-
 import shutil
 
 import pytest

@@ -1,7 +1,5 @@
 """Two or three regions, each a whole cluster, in one process and over one network; on an event loop of their own."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Coroutine

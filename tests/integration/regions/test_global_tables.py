@@ -1,7 +1,5 @@
 """Global tables through boto3: two regions, each a whole cluster, in one process."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from typing import Any

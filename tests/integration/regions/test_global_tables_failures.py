@@ -1,7 +1,5 @@
 """Global tables under failures: links that are down, replicators that die, items that differ, clocks that are wrong."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Regions as processes of their own: `trizone up --regions`."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A global table over three regions: joined one after the other, written everywhere, one of them removed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Which code of a TypeScript handler runs. tests/clients/test_lambda_handlers.py has the cases with esbuild."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

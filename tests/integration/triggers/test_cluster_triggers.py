@@ -1,7 +1,5 @@
 """`Cluster.triggers`, and the faults of triggers."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """An empty 200 is what `sam local start-lambda` answers when a function gives no response."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 from tests.support.handlers import MAPPING

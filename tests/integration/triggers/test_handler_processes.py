@@ -1,7 +1,5 @@
 """Python and Node handlers in child processes, without a cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 

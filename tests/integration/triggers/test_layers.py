@@ -1,7 +1,5 @@
 """Handlers find the modules and files that Lambda gives them."""
 
-from __future__ import annotations
-
 import asyncio
 import glob
 import os

@@ -1,7 +1,5 @@
 """When the call of a Node handler ends, and with what. The source is AWS's runtime interface client for Node.js."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.handlers import handler_in, has_printed, sam_function, sam_template, stack_run

@@ -1,7 +1,5 @@
 """The internal table of triggers: its bound on failure records, its splits, and full disks."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.waiting import eventually

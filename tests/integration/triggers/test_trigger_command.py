@@ -1,7 +1,5 @@
 """`trizone trigger`, as a user runs it."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

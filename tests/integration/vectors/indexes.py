@@ -1,7 +1,5 @@
 """Defines, fills and describes vector indexes through boto3."""
 
-from __future__ import annotations
-
 import uuid
 
 from tests.support.waiting import eventually

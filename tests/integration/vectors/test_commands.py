@@ -1,7 +1,5 @@
 """The commands keep a table's vector indexes, or say that they leave them out."""
 
-from __future__ import annotations
-
 import json
 import signal
 import subprocess

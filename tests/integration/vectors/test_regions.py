@@ -1,7 +1,5 @@
 """Vector indexes of global tables: every region builds its own, and an older one gets none."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.integration.backups.calls import refusal

@@ -1,7 +1,5 @@
 """Vector indexes in backups, restores, imports and bulk puts."""
 
-from __future__ import annotations
-
 import json
 import uuid
 

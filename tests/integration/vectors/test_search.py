@@ -1,7 +1,5 @@
 """SearchVectors through boto3, and what faults, watchers and encryption make of it."""
 
-from __future__ import annotations
-
 import math
 import random
 

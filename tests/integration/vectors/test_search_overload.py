@@ -1,7 +1,5 @@
 """Many searches with large results, against real processes."""
 
-from __future__ import annotations
-
 import re
 import sys
 from concurrent.futures import ThreadPoolExecutor

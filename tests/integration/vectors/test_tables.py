@@ -1,7 +1,5 @@
 """The life cycle of vector indexes, and what reads and writes report of them."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.integration.backups.calls import refusal

@@ -1,7 +1,5 @@
 """Strategies for key values, and their order."""
 
-from __future__ import annotations
-
 from base64 import b64decode, b64encode
 from fractions import Fraction
 from typing import Any

@@ -1,7 +1,5 @@
 """Expressions: parsing takes any text, trees survive printing, and evaluation takes any item."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from copy import deepcopy

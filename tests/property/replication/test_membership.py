@@ -4,8 +4,6 @@
 acknowledged write is lost and that no stale read is possible.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from tests.property.worlds.membership import MembershipWorld, storm

@@ -3,8 +3,6 @@
 Each mutant patches one bug into the product. Its plan may select the faults that expose the bug.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import contextmanager
 from dataclasses import replace

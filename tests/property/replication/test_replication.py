@@ -4,8 +4,6 @@
 and that no stale read is possible.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -4,8 +4,6 @@ Each mutant patches one bug in. Its plan may select the faults that expose the b
 mutant can fail proves nothing, so add a mutant here with every new rule.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from tests.property.worlds.replication import World, storm, world_with

@@ -1,7 +1,5 @@
 """The row keys that a key condition on an index asks for are those of the items that meet it, and no others."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from hypothesis import given

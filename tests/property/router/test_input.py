@@ -1,7 +1,5 @@
 """Nothing that a client sends brings a router down or makes it answer 500."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

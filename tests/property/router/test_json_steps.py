@@ -1,7 +1,5 @@
 """Decoding JSON in pieces gives what orjson makes of the whole text, also if that is invalid."""
 
-from __future__ import annotations
-
 import json
 import random
 

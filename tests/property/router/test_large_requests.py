@@ -1,7 +1,5 @@
 """A request that is decoded and planned in steps has the same answer and calls as one that is handled in one turn."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections import Counter

@@ -1,8 +1,6 @@
 """No text, however odd, does more to the parser of statements than make it refuse; what a SELECT reads by key is what
 its condition holds for."""
 
-from __future__ import annotations
-
 import msgspec
 from hypothesis import assume, given
 from hypothesis import strategies as st

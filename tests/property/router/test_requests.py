@@ -1,7 +1,5 @@
 """Requests that are almost right, to every operation that is built: answered with an error of DynamoDB, never 500."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import cache
 from typing import Any

@@ -1,7 +1,5 @@
 """What botocore signs, the router comes to as well, whatever it is; and whatever is changed is noticed."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """A global index ends as what its table says, whatever happens to leaders and messages on the way."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

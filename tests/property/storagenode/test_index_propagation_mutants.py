@@ -1,7 +1,5 @@
 """Rules of propagation broken on purpose: the property that indexes equal their tables has to notice."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 from typing import Any

@@ -1,11 +1,8 @@
 """Local indexes after random writes: what leader and followers keep is what a look at the whole table gives."""
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TypeAlias
 
 import msgspec
 from hypothesis import given
@@ -25,7 +22,7 @@ from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.store import Store, WriteBatch
 
-Write: TypeAlias = tuple[str, str, int, dict[str, AttributeValue], bool]
+type Write = tuple[str, str, int, dict[str, AttributeValue], bool]
 """Operation, partition key, sort key, attributes, and whether all writes up to here are applied then."""
 
 texts = st.builds(lambda text: {"S": text}, st.sampled_from(["x", "xy", "é" * 40, "\x00", "zz"]))

@@ -1,7 +1,5 @@
 """The node's log under random use and random crashes: every flushed record comes back, and nothing is invented."""
 
-from __future__ import annotations
-
 import errno
 from dataclasses import dataclass, field, replace
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Random worlds of two and three regions: whatever is delayed, repeated, reordered, restarted, they end alike."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.property.worlds.regions import STEPS, world

@@ -1,7 +1,5 @@
 """Broken rules of global tables that the random worlds must find."""
 
-from __future__ import annotations
-
 from tests.property.worlds.regions import STEPS, RegionWorld, world
 from tests.support.mutants.patches import replaced
 from tests.support.mutants.registry import Mutants

@@ -1,7 +1,5 @@
 """Both stores equal a plain dict under random batches, ranges and restarts."""
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Iterator
 from contextlib import closing, contextmanager

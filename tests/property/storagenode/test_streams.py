@@ -1,7 +1,5 @@
 """A partition's stream tells its history: every change once, in order, whoever leads and wherever a reader goes on."""
 
-from __future__ import annotations
-
 from random import Random
 
 import msgspec

@@ -1,13 +1,10 @@
 """Transactions over two partitions, their steps mixed at random with each other and with single writes, come to what
 they come to one after the other."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import count
 from random import Random
-from typing import TypeAlias
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -20,9 +17,9 @@ from trizone.storagenode.state.writes.decisions import Answer, Propose
 from trizone.storagenode.storage import layout
 
 ITEMS = 3
-Place: TypeAlias = tuple[int, int]
+type Place = tuple[int, int]
 """Partition and item."""
-State: TypeAlias = dict[Place, int]
+type State = dict[Place, int]
 """The attribute n of the items that are there."""
 
 

@@ -1,7 +1,5 @@
 """A cluster as the balancer sees it: partitions with sizes, nodes with disks, and moves that take a while."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from tests.support.samples.autoadmin import create, nodes, plan, sample_catalog, sample_table

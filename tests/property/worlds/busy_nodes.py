@@ -1,7 +1,5 @@
 """The balancer's world with requests: partitions report their usage, and nodes the CPU that it takes."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from tests.property.worlds.balancing import GB, World

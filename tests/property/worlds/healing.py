@@ -1,8 +1,6 @@
 """A cluster as auto-admin's planner sees it: nodes that die, return, are wiped and emptied, and partitions whose
 members change step by step, as the catalog says. No bytes, no network; the rules of replication only."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from random import Random

@@ -5,8 +5,6 @@ entries, while a leader that was deposed goes on with what it knew and commits n
 Partitions of both may split, and nodes learn of that late.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial

@@ -5,8 +5,6 @@ removed, including the leader. A removed replica keeps running until it is wiped
 also be lost for good, provided that every set of voters that may be in force keeps a majority.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import lru_cache, partial
 from itertools import count

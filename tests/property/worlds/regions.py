@@ -5,8 +5,6 @@ A region is one partition's leader here: what crosses regions does so partition 
 cursor only when the answer is there.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from random import Random
 

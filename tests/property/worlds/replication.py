@@ -8,8 +8,6 @@ A *storm* is the period with faults. A *rumour* is a false report that the leade
 connection to one follower, and carries one Append at a time. A *beat* is a heartbeat.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from heapq import heappop, heappush

@@ -5,8 +5,6 @@
 It has the options of 288832b/check_archives.py, and imports nothing of Trizone.
 """
 
-from __future__ import annotations
-
 import argparse
 import lzma
 import os

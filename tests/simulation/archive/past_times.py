@@ -1,7 +1,5 @@
 """Reads a past time of a table in every way: by a restore, an export, a cluster restore and another region."""
 
-from __future__ import annotations
-
 import gzip
 from types import SimpleNamespace
 

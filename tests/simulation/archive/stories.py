@@ -1,7 +1,5 @@
 """Runs a story against a cluster with an archive, and looks into that archive."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 

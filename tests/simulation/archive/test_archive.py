@@ -1,7 +1,5 @@
 """The archive over days and through outages, in virtual time."""
 
-from __future__ import annotations
-
 import asyncio
 from types import SimpleNamespace
 

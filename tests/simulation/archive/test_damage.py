@@ -1,7 +1,5 @@
 """Damaged, lost and stray files: a restore is exact or fails with the cause, and verify predicts which."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 from copy import deepcopy

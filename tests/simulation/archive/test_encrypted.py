@@ -1,7 +1,5 @@
 """The archive of encrypted tables: which key each restore needs, locked tables, and encryption that begins midway."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 from unittest.mock import patch

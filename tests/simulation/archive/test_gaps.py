@@ -1,7 +1,5 @@
 """An outage of the archive costs only its own gap: all other times stay exact until they expire."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 from unittest.mock import patch

@@ -1,7 +1,5 @@
 """A fork that cannot copy yet, beside a history that has deleted the backups which they shared."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """The copies of stacks in the latest state, while the archive or their key is away."""
 
-from __future__ import annotations
-
 import asyncio
 from base64 import b64encode
 

@@ -1,7 +1,5 @@
 """Restored tables equal the table at their moment under all faults, and the check finds each broken rule."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.simulation.harness.shape import Shape

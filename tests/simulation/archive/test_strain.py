@@ -1,7 +1,5 @@
 """The archive when its disk is full, its store is slow, several things are lost, or many tables are busy."""
 
-from __future__ import annotations
-
 import asyncio
 from types import SimpleNamespace
 from unittest.mock import patch

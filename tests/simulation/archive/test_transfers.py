@@ -1,7 +1,5 @@
 """Exports, imports and bulk puts in virtual time, while processes die and the object store is away."""
 
-from __future__ import annotations
-
 import asyncio
 import gzip
 import json

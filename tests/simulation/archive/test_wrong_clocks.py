@@ -1,7 +1,5 @@
 """Under wrong clocks a restore gives the items of the true time or is refused, and nothing expires early."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from datetime import datetime

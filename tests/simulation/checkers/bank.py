@@ -1,7 +1,5 @@
 """What transactions have left in the replicas."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from tests.simulation.checkers.replicas import owners_of

@@ -1,7 +1,5 @@
 """Counters: every acknowledged add counts once, and nothing else counts more than once."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from trizone.scenario.checkers.history import ItemOperation

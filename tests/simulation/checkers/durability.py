@@ -9,8 +9,6 @@ has injected cancels the debt, until the damaged file is gone and the replica ha
 has given up owes nothing once it moves its files aside, since every later start finishes that move.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field

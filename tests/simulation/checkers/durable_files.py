@@ -1,7 +1,5 @@
 """Reads what a power cut is sure to leave of a node's log, snapshots and checkpoints. It never asks the node."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Global indexes hold what their tables say."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 

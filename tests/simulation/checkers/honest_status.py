@@ -1,7 +1,5 @@
 """Checks that the status never says healthy while requests keep failing."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import AsyncIterator, Iterable

@@ -1,7 +1,5 @@
 """What the voters of a journal did, and the invariants of strong tables that follow from it."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager

@@ -6,8 +6,6 @@ and their indexes. All routers read them eventually all the time, because one th
 Partitions that no counter reaches, such as the ledger's, must at least have a leader that serves.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, defaultdict
 from collections.abc import Awaitable, Callable, Iterator

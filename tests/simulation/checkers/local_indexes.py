@@ -1,7 +1,5 @@
 """Local indexes, their counts and the sizes of item collections are what a look at the whole table gives."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from trizone.dynamo import codec

@@ -1,7 +1,5 @@
 """Searches the disks of nodes, and archives, for items that are not encrypted."""
 
-from __future__ import annotations
-
 import re
 import zlib
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Eventually consistent reads may be old, never invented."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 
 from trizone.scenario.checkers.history import ItemOperation, Value

@@ -3,8 +3,6 @@
 What was written, and what was taken from elsewhere, is what the replicas of each partition agreed on.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The replicas of each partition hold the same rows, and these are what the log adds up to."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator
 from contextlib import closing
 

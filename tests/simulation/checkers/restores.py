@@ -1,7 +1,5 @@
 """Compares a restored table with what clients sent and what was acknowledged. Tests of real processes use it too."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass
 from itertools import count

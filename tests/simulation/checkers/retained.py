@@ -1,7 +1,5 @@
 """Counts what a process keeps in memory, to find what outlives its purpose."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 from array import array

@@ -4,16 +4,13 @@ The same search as for one item (`linearizability`), over the state of all items
 linearizability of the whole.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from typing import TypeAlias
 
 from tests.simulation.workloads.transactions import FOREVER, Transaction, Value
 from trizone.scenario.checkers.search import STEPS_MAX, OrderSearch, Undecided
 
-State: TypeAlias = tuple[Value, ...]
+type State = tuple[Value, ...]
 """The values of all items, in the order of their names."""
 
 

@@ -1,7 +1,5 @@
 """A stream is its table's history: every change once, and those of one key range in their order, across splits too."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from tests.simulation.checkers.replicas import history, is_gone, keys_of, partitions_of_table

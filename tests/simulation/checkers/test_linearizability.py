@@ -1,7 +1,5 @@
 """The checker on histories whose verdict is known, so that it can be trusted on those whose verdict is not."""
 
-from __future__ import annotations
-
 from functools import partial
 from itertools import permutations
 from random import Random

@@ -1,7 +1,5 @@
 """The serializability checker on histories whose verdict is known."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

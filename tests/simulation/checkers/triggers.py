@@ -1,7 +1,5 @@
 """A function gets every change that its filters pass, each item's in order, and as often as its mapping allows."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from itertools import pairwise

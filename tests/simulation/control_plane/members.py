@@ -1,7 +1,5 @@
 """A cluster with three members of auto-admin."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """A simulated cluster whose replicas move, and what its tests look for."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine
 from pathlib import Path
 from typing import Any

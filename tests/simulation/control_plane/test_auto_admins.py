@@ -1,7 +1,5 @@
 """Three members of auto-admin in virtual time: none of what they acknowledged is lost, whoever dies."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any

@@ -1,7 +1,5 @@
 """Real nodes report their sizes and disks, and auto-admin moves replicas by them under writes."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

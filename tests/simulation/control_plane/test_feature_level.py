@@ -1,7 +1,5 @@
 """The feature level rises only when every process and linked region supports it, and never falls."""
 
-from __future__ import annotations
-
 import asyncio
 
 import msgspec

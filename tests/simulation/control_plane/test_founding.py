@@ -1,7 +1,5 @@
 """A new partition has a leader without an election, and elects one if anything goes wrong."""
 
-from __future__ import annotations
-
 import asyncio
 from unittest.mock import patch
 

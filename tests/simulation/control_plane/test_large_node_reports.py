@@ -1,7 +1,5 @@
 """A change of one partition costs a node's reports and catalog copy the work for that one."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from unittest.mock import patch
 

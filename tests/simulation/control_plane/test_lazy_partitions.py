@@ -1,7 +1,5 @@
 """Followers join lazy partitions while clients work, and each broken rule of laziness is found."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.simulation.harness.followers import BEFORE_FAULT, BY_GROWTH, DELETED, FOR_SPLIT, ON_DEMAND

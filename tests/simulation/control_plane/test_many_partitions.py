@@ -1,7 +1,5 @@
 """Thousands of partitions elect leaders at once, on nodes whose work takes time."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Replicas move between nodes of a simulated cluster: planned by its auto-admin, led by its nodes, under writes."""
 
-from __future__ import annotations
-
 import asyncio
 from copy import deepcopy
 

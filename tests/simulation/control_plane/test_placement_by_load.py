@@ -1,7 +1,5 @@
 """Real nodes report their usage and a modelled CPU, and auto-admin moves a busy table's replicas."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Leaders return to their preferred node only while that node answers."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

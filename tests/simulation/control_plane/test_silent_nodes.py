@@ -1,7 +1,5 @@
 """With the default settings, log replicas stand in for a killed node within seconds, and its return copies nothing."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The control plane takes neither its own stall nor a slow peer for a dead one."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Tables that are created while a zone is down, and what becomes of them when the zones change."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

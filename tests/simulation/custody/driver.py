@@ -4,8 +4,6 @@ A *step* is an operation that changes a node's disk. Each node stops at its own 
 the same place on all of them. Afterwards each must come back from its own disk, with all acknowledged items.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping

@@ -1,7 +1,5 @@
 """One story for each place that revokes a checkpoint, or discards, swaps or deletes a store."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 from contextlib import closing

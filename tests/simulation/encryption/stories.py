@@ -1,7 +1,5 @@
 """Stories of a table whose key is disabled or out of reach, beside a table that works. Each asserts its promises."""
 
-from __future__ import annotations
-
 import asyncio
 from types import SimpleNamespace
 from unittest.mock import patch

@@ -1,7 +1,5 @@
 """Locked tables harm nothing and lose nothing, and existing tables get encrypted, whatever breaks meanwhile."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

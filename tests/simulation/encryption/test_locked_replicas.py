@@ -1,7 +1,5 @@
 """Moves, splits, repairs and the disk's space, while replicas lack their keys."""
 
-from __future__ import annotations
-
 import asyncio
 from unittest.mock import patch
 

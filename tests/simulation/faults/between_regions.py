@@ -1,7 +1,5 @@
 """What happens to links between regions and to whole regions, one after the other and overlapping."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Coroutine, Mapping, Sequence

@@ -4,8 +4,6 @@ What loses something for good (wiped disks, flipped bits) happens in one zone of
 partition keeps its disk, which is what the promise rests on.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final

@@ -1,7 +1,5 @@
 """Faults aimed at the journal of a strong table, besides all that happens between regions."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress

@@ -1,7 +1,5 @@
 """Faults of the key service, and changes of keys."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine
 from typing import TYPE_CHECKING, Any, Final
 

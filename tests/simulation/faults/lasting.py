@@ -1,7 +1,5 @@
 """The faults that one zone keeps after a storm. Each is a context that holds its fault, and then ends it."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from functools import partial

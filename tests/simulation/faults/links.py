@@ -1,7 +1,5 @@
 """The faults of one node's links: every kind, towards every kind of process, in either direction or both."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from itertools import product

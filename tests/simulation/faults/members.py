@@ -3,8 +3,6 @@
 Disks are lost in one zone of a run alone (`Storm.unlucky_zone`), so that a majority of each partition keeps its own.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final

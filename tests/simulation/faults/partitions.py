@@ -1,7 +1,5 @@
 """Networks that fall apart in every shape, and streams that do what no TCP connection would."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine
 from typing import TYPE_CHECKING, Any, Final
 

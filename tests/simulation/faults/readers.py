@@ -1,7 +1,5 @@
 """Faults that give readers of changes a backlog while their partitions keep serving."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 from unittest.mock import patch

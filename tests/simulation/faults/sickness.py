@@ -3,19 +3,17 @@
 They belong to the machine, so they outlast a restart of the node.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager
 from functools import partial
-from typing import Final, TypeAlias
+from typing import Final
 
 from tests.simulation.harness.cluster import Member, NodeMember, SimulatedCluster
 
-Sickness: TypeAlias = Callable[[SimulatedCluster, NodeMember], AbstractAsyncContextManager[None]]
-_Link: TypeAlias = tuple[str, str]
+type Sickness = Callable[[SimulatedCluster, NodeMember], AbstractAsyncContextManager[None]]
+type _Link = tuple[str, str]
 
 GRACE_S: Final = 10.0
 """How long a cluster may take to get around a sick node."""

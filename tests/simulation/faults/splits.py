@@ -1,7 +1,5 @@
 """Splits at random moments and places, with faults aimed at the moments around their seals."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from contextlib import closing, suppress

@@ -1,7 +1,5 @@
 """Faults of every kind, one after the other and overlapping, until told to stop."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Coroutine, Mapping, Sequence

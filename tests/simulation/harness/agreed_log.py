@@ -4,8 +4,6 @@ No two may apply different entries at one position, at whatever time; and as log
 everything that a partition's rows have to add up to.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from copy import copy

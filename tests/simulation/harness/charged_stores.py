@@ -1,7 +1,5 @@
 """Stores that take space on the simulated disk. Rows live in memory; folders and trash are the product's own."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 from tests.support.simulated.stores import MemoryRestoration

@@ -1,7 +1,5 @@
 """A client in the simulation: it speaks to any router that lives, and retries as an AWS SDK does."""
 
-from __future__ import annotations
-
 import asyncio
 from itertools import count
 from typing import Any

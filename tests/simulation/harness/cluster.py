@@ -4,8 +4,6 @@ Each member lives on a machine of its own, which keeps its disk over the lives o
 that should be on a tmpfs.
 """
 
-from __future__ import annotations
-
 import asyncio
 import errno
 from abc import ABC, abstractmethod

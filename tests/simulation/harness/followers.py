@@ -1,7 +1,5 @@
 """Adds the followers of lazy partitions as a single process does, and counts what becomes of those partitions."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from typing import Final

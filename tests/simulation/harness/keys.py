@@ -1,7 +1,5 @@
 """A simulated key service, and what the log says about a partition's keys."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Mapping

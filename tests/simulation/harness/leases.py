@@ -1,7 +1,5 @@
 """Leases exclude each other: while a leader takes writes, none of an earlier epoch may read, asked or not."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any

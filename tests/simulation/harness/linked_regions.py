@@ -1,7 +1,5 @@
 """Linked regions in virtual time, for tests that script each step."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from random import Random
 from typing import Any

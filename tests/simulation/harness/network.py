@@ -6,8 +6,6 @@ vanishes, and with it the connection, though neither end is told before it next 
 keepalive does. A killed process's kernel, in contrast, tells the other end.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections import deque

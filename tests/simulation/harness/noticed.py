@@ -1,7 +1,5 @@
 """Errors that services log with a traceback: somebody caught what nobody foresaw, and that is a finding."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterator
 from contextlib import contextmanager

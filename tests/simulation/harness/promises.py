@@ -3,8 +3,6 @@
 So no epoch is led twice, whether by two replicas or by two lives of one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator
 from contextlib import contextmanager
 from typing import Any

@@ -1,7 +1,5 @@
 """Finds, inspects and damages the replicas of a simulated cluster."""
 
-from __future__ import annotations
-
 import asyncio
 
 from tests.simulation.harness.snapshot_cluster import SnapshotCluster

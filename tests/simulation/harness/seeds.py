@@ -1,7 +1,5 @@
 """Which seeds the tests run: those that ever showed a violation, and fresh ones with every commit."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """How large a simulated cluster is, and how soon its logs are trimmed."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from random import Random

@@ -1,7 +1,5 @@
 """A simulated cluster whose logs and snapshots are so small that everything about them happens within seconds."""
 
-from __future__ import annotations
-
 import asyncio
 import tempfile
 from collections.abc import Callable, Coroutine

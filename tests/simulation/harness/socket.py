@@ -1,7 +1,5 @@
 """A client's connection to a simulated router's HTTP server, with back-pressure."""
 
-from __future__ import annotations
-
 import asyncio
 
 from tests.simulation.harness.cluster import RouterMember

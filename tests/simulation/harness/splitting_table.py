@@ -1,7 +1,5 @@
 """A table with a stream and a global index in linked regions, for tests that script its splits."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Real LMDB stores on a disk that loses unsynced writes in a power cut."""
 
-from __future__ import annotations
-
 from contextlib import AbstractContextManager, closing, nullcontext
 from itertools import islice
 from math import inf

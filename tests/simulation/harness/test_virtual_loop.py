@@ -1,7 +1,5 @@
 """What the loop of the simulation owes its runs: one seed, one history."""
 
-from __future__ import annotations
-
 import asyncio
 
 from tests.support.simulated.virtual_loop import run_virtual

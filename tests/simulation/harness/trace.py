@@ -1,7 +1,5 @@
 """Everything that happens in a simulation, one line each, in order. Two runs of one seed must give the same bytes."""
 
-from __future__ import annotations
-
 import asyncio
 from zlib import crc32
 

@@ -6,8 +6,6 @@ requests make an overload, and a run stays short.
 
 # ruff: noqa: ARG001, ARG005
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager

@@ -1,7 +1,5 @@
 """The overload scenario with each kind of request, and the broken rules that it must find."""
 
-from __future__ import annotations
-
 import asyncio
 from math import inf
 

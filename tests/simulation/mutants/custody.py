@@ -1,7 +1,5 @@
 """One mutant for each place that could cost a large store its only copy. Each names the story that must find it."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from typing import Final
 

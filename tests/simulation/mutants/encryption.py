@@ -1,7 +1,5 @@
 """Ways in which encryption on the nodes could be wrong, each with the story or the storm that must find it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from unittest.mock import patch
 

@@ -1,7 +1,5 @@
 """Ways in which a partition's start without an election could be wrong. Each is found by a story of its own."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from dataclasses import replace
 from typing import Final

@@ -1,7 +1,5 @@
 """Broken rules of lazy partitions. Each comes with a part of the violation that it causes."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from tests.simulation.scenarios.lazy import LazyPlan, run_lazy

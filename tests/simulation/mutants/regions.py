@@ -4,8 +4,6 @@ Each has a plan that brings it out with few seeds: links that are cut for longer
 clocks that step.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Broken rules of replication, leases and retries, each with the faults that bring it out within a few seeds."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Ways in which a split could be wrong. The simulation must find each of them with few seeds of its plan."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 from unittest.mock import patch

@@ -1,7 +1,5 @@
 """More broken rules for the simulation to find: those of logs, snapshots, stops and schemas, and of global indexes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any, Final

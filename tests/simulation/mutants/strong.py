@@ -1,7 +1,5 @@
 """Edits that break one rule of strong tables each, with the faults under which the scenario `strong` finds them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Ways in which transactions could be wrong. The simulation must find each of them, with few seeds of its plan."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import nullcontext
 from typing import Any, Final

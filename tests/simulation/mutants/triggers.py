@@ -1,7 +1,5 @@
 """Ways in which checkpoints, lineage and leases of triggers could be wrong. The simulation must find each."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -4,8 +4,6 @@ Nothing is traced. Each function with a handler gets new code, in which the hand
 append to one file, so that sweeps and test runs add up.
 """
 
-from __future__ import annotations
-
 import ast
 import gc
 import importlib

@@ -5,8 +5,6 @@ own accord. With large stores, X's checkpoint takes the part of its snapshot. `c
 disks hold, and uses none of the product's rules.
 """
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass, field
 from typing import NamedTuple

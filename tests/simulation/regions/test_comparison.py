@@ -1,7 +1,5 @@
 """The comparison of regions tells writes in flight from lost ones."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

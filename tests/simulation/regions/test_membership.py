@@ -1,7 +1,5 @@
 """Replicas of a global table come and go while leaders change, regions are cut off and tables are deleted."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.simulation.harness.linked_regions import EAST, SOUTH, TIMEOUT_S, WEST, LinkedRegions, run

@@ -1,7 +1,5 @@
 """Two and three regions under faults of all kinds. A failure prints its seed and how to play it again."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.simulation.harness.seeds import REGIONS_FAILED, for_seed, fresh_seeds

@@ -1,7 +1,5 @@
 """One partition of a global table, entry by entry, around a rewind of its clock."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.mutants.patches import replaced

@@ -1,7 +1,5 @@
 """A strong table in three regions under faults of all kinds. A failure prints its seed and how to play it again."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.simulation.harness.seeds import STRONG_FAILED, for_seed, fresh_seeds

@@ -1,7 +1,5 @@
 """A global table during and after wrong clocks in one region, judged by true time."""
 
-from __future__ import annotations
-
 import asyncio
 from unittest.mock import patch
 

@@ -3,8 +3,6 @@
 The bystander's overwrites must never fail. Once the runaway's items and backlog are deleted, it must take writes again.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import Counter

@@ -1,7 +1,5 @@
 """A cluster on small disks, with the table `RUNAWAY` that fills them and the table `BYSTANDER`."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import tempfile

@@ -1,7 +1,5 @@
 """Prints what each event costs each kind of process: python -m tests.simulation.scale --nodes 30 300 1000"""
 
-from __future__ import annotations
-
 import argparse
 import gc
 import sys

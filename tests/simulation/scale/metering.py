@@ -1,7 +1,5 @@
 """Counts the messages, bytes and real CPU of each simulated process."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 They exchange no messages with each other: `Groups` decides for all of them who leads and who votes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import struct
 from contextlib import suppress

@@ -6,8 +6,6 @@ are restored: each must equal the table at a time during its CreateBackup.
 The scenario `backups` runs `histories.py` for every seed, and this storm, which costs far more, for every seventh.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace

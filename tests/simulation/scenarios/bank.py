@@ -3,8 +3,6 @@
 Then all is healed; no item may stay marked, the books have to be right, somebody on duty, and the rest serializable.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence

@@ -3,8 +3,6 @@
 One client writes, and pauses until each backup has its moment. So the scenario knows exactly what each must restore.
 """
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 from unittest.mock import patch

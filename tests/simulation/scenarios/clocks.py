@@ -4,8 +4,6 @@ All checks use the true time. Two regions share a global table, and cannot hear 
 their stamps decide which write wins.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass

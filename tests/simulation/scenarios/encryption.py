@@ -1,7 +1,5 @@
 """The storm and the bank while keys are disabled, unreachable and changed, or while their tables get encrypted."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from random import Random
 from typing import Final

@@ -3,8 +3,6 @@
 The first partition of a cluster is placed with its first leader on node-a.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import replace

@@ -3,8 +3,6 @@
 Each copy has one client, so the scenario knows exactly what its table held at each backup and moment.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from itertools import count

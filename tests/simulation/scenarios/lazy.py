@@ -4,8 +4,6 @@ As in a single process, only requests fail at first. Followers join when an oper
 split. The others join before the first fault of a node. See docs/developing/decisions/0034-lazy-partitions.md.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace

@@ -3,8 +3,6 @@
 At the end every block that was ever sent arrives once more, and each table and index must have exactly the right rows.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from contextlib import ExitStack, contextmanager, suppress

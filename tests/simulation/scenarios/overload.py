@@ -4,8 +4,6 @@ Successful work must level off and not fall, another table must stay fast, memor
 for election, and all must be normal soon after the clients have gone. A refused write must have written nothing.
 """
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 from itertools import count

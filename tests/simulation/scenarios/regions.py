@@ -4,8 +4,6 @@ Then all is healed; all regions come to hold the last writers' items, their stre
 made, and their indexes are what their tables say.
 """
 
-from __future__ import annotations
-
 import asyncio
 import tempfile
 from collections import Counter

@@ -3,8 +3,6 @@
 Auto-admin's three members, the routers and one storage node are real. The other nodes are stand-ins.
 """
 
-from __future__ import annotations
-
 import asyncio
 import tempfile
 from collections import Counter, defaultdict

@@ -1,8 +1,6 @@
 """What all scenarios have in common: a cluster comes up, clients work while a storm breaks things, all is healed and
 has to serve again, and then it is checked."""
 
-from __future__ import annotations
-
 import asyncio
 import tempfile
 from abc import ABC, abstractmethod

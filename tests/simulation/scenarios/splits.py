@@ -1,7 +1,5 @@
 """Short runs of the storm and the bank in which partitions split several times a second."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from random import Random
 from typing import Final

@@ -4,8 +4,6 @@ The seed decides how large the cluster is and what its table has: a stream, time
 made in the middle of it all.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 The invariants are numbered as in docs/developing/strong-regions.md.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections import Counter

@@ -1,7 +1,5 @@
 """Mappings with drawn options follow a table through a storm, splits, rollovers and updates of the mappings."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections import defaultdict

@@ -4,8 +4,6 @@ In the storm, each result must be a version that was written, with its right sco
 be missing. Afterwards the table, and a restored copy of it, must answer as a brute-force search of their items does.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import ExitStack
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Sicknesses, kills and mixed up messages in a cluster whose zones are far apart, and whose routers have zones."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Prints what a sick node costs clients, beside a killed one: `python -m tests.simulation.sick "disk hangs"`."""
 
-from __future__ import annotations
-
 import argparse
 import gc
 import math

@@ -3,8 +3,6 @@
 `python -m tests.simulation.sick.bystanders "large lost"` prints the rows that have these words in their names.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import gc

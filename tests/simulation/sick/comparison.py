@@ -3,8 +3,6 @@
 Puts go to one table and strong reads to an idle one, at a fixed rate, through both routers in turn. Nothing is retried.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Callable

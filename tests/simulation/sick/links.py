@@ -1,7 +1,5 @@
 """Links of nodes fail and recover, and processes are killed, while clients work and another table gets large items."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from random import Random

@@ -1,7 +1,5 @@
 """Nodes fall sick, recover and are killed while clients work. Then one stays sick, and the cluster must be live."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import partial

@@ -1,7 +1,5 @@
 """A simulated cluster with two routers and one table, for stories about sick nodes and broken links."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 from unittest.mock import patch

@@ -1,7 +1,5 @@
 """Requests of a router that does not reach a leader, and what the status says about the link."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import AsyncExitStack
 

@@ -1,7 +1,5 @@
 """Which nodes are impaired, what they then lose, and how they return."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from contextlib import AsyncExitStack

@@ -1,7 +1,5 @@
 """Eventually consistent reads through a router that only reads, while a replica falls behind."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 

@@ -1,7 +1,5 @@
 """A table with one collection of three items, requests for them, and splits between them."""
 
-from __future__ import annotations
-
 import orjson
 
 from tests.simulation.checkers.replicas import converged, topology_of

@@ -1,7 +1,5 @@
 """The steps of a story about one split."""
 
-from __future__ import annotations
-
 from tests.simulation.checkers.replicas import describe, replicas_of, topology_of
 from tests.simulation.harness.cluster import CLUSTER_ID
 from tests.simulation.harness.snapshot_cluster import TABLE, contents

@@ -1,7 +1,5 @@
 """Calls with equal invocation ids and bodies each happen once, across routers, leaders and splits."""
 
-from __future__ import annotations
-
 import asyncio
 from itertools import cycle
 

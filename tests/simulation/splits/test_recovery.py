@@ -1,7 +1,5 @@
 """One split, and one fault at a chosen step of it."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 from contextlib import closing

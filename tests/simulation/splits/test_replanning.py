@@ -1,7 +1,5 @@
 """Each operation gives its first answer again after splits, through a router whose catalog never shows them."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Partitions split at random moments and places, among all other faults, and each broken rule of a split is found."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.simulation.harness.seeds import SPLITS_FAILED, for_seed, fresh_seeds

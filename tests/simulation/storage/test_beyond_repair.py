@@ -1,7 +1,5 @@
 """A replica that finds no source for its repair: its errors count as errors, and it yields to intact replicas."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import AsyncExitStack
 from unittest.mock import patch

@@ -1,7 +1,5 @@
 """Deletes give disk space back."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import os

@@ -1,7 +1,5 @@
 """No process keeps anything in memory for a table that was deleted."""
 
-from __future__ import annotations
-
 import asyncio
 
 import msgspec

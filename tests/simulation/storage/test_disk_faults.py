@@ -1,7 +1,5 @@
 """Disks that decay, fill up, fail and stall, in virtual time: each ends repaired, or with a sentence."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 from typing import Any

@@ -1,7 +1,5 @@
 """A dropped replica applies nothing more, whatever was in flight, and leaves no store open."""
 
-from __future__ import annotations
-
 from tests.simulation.harness.client import SimulatedClient
 from tests.simulation.harness.cluster import SimulatedCluster
 from tests.simulation.harness.noticed import logged_errors

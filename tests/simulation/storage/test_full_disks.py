@@ -1,7 +1,5 @@
 """Full disks in virtual time. Logs, snapshots, stores and trash all take space on the simulated disk."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import logging

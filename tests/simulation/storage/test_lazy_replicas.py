@@ -1,7 +1,5 @@
 """A lazy replica opens before the log holds it, and goes without a saved order. Neither may harm its node."""
 
-from __future__ import annotations
-
 import asyncio
 
 from tests.simulation.harness.followers import Followers

@@ -1,7 +1,5 @@
 """Errors of a disk that pass cost no durable state."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 

@@ -1,7 +1,5 @@
 """Damaged rows, in virtual time: the scrub finds them, replicas are made anew, and nobody reads a wrong value."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Snapshots and rebuilding, in virtual time on simulated disks: what bounds the log, and what brings replicas back."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 from functools import partial

@@ -1,7 +1,5 @@
 """With `second_follower_delay`, one follower syncs less often, and takes over when the other fails."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Damaged pages and snapshots, lost stores and restored disks, in the one zone whose disks may lose data."""
 
-from __future__ import annotations
-
 import struct
 import threading
 from contextlib import suppress

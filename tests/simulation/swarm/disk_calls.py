@@ -1,7 +1,5 @@
 """Shows each call of a simulated process to its disk to hooks that may fail it, LMDB's and auto-admin's included."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from errno import ENOSPC

@@ -4,8 +4,6 @@ Nearly all calls append to the log or apply entries, so a fault at a random mome
 *aimed* fault tells calls apart by their stacks, and strikes those that it has seen least.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections import Counter

@@ -1,7 +1,5 @@
 """Draws what a seed has: a few kinds of faults, lowered thresholds, and the features that they are to meet."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from random import Random
 from typing import Final

@@ -1,7 +1,5 @@
 """A short storm, after which one zone keeps a fault and the cluster must be live. Then all is healed and checked."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import ChainMap
 from collections.abc import Awaitable, Callable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Lowers the node's constants, so that stores of some kilobytes meet the code for large ones within seconds."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager

@@ -1,7 +1,5 @@
 """A workload that sends transactions in bursts."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from functools import partial

@@ -1,7 +1,5 @@
 """Bursts of transactions, whose steps share log entries, while everything breaks and splits."""
 
-from __future__ import annotations
-
 from collections import Counter
 from contextlib import nullcontext
 from functools import partial

@@ -1,7 +1,5 @@
 """Transactions stay whole under faults, even if the sweep meets their ledger rows before their commits arrive."""
 
-from __future__ import annotations
-
 from functools import partial
 from types import SimpleNamespace
 

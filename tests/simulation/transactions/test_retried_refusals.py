@@ -1,7 +1,5 @@
 """A retry gets the failed condition of its first try, so the item was read at some time during the whole call."""
 
-from __future__ import annotations
-
 from random import Random
 from unittest.mock import AsyncMock
 

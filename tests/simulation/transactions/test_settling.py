@@ -1,7 +1,5 @@
 """Recovery frees the items of a dead coordinator, and leaves a slow one alone."""
 
-from __future__ import annotations
-
 import asyncio
 
 import orjson

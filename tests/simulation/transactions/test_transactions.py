@@ -1,7 +1,5 @@
 """Transactions while everything breaks, and while one thing breaks at every step of theirs."""
 
-from __future__ import annotations
-
 import asyncio
 import tempfile
 from collections.abc import Coroutine, Iterator

@@ -1,7 +1,5 @@
 """Triggers keep their promises through storms and splits, and each broken rule is found."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.simulation.harness.seeds import TRIGGERS_FAILED, for_seed, fresh_seeds

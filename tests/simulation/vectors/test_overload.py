@@ -1,7 +1,5 @@
 """A node that gets more searches than its thread can score keeps answering, and queues no abandoned work."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from random import Random

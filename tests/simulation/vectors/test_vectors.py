@@ -1,7 +1,5 @@
 """Searches stay exact through storms and splits, and each broken rule of the cache is found."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.simulation.harness.seeds import VECTORS_FAILED, for_seed, fresh_seeds

@@ -1,7 +1,5 @@
 """Requests whose outcome depends on the calendar, judged by the true time: expiry, streams and transactions."""
 
-from __future__ import annotations
-
 import asyncio
 from itertools import count
 from random import Random

@@ -4,8 +4,6 @@ Each transfer also leaves a receipt, in the same transaction, so that the end te
 another table, or an attribute of both accounts, which may be in one partition.
 """
 
-from __future__ import annotations
-
 from itertools import count
 from random import Random
 from typing import Any

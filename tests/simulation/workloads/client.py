@@ -1,7 +1,5 @@
 """What workloads speak to: a client that retries as an AWS SDK does."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 

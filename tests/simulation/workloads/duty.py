@@ -3,8 +3,6 @@
 Whoever leaves writes only the own item and only checks the other's, so that those who leave write no item in common.
 """
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass, field
 from random import Random

@@ -1,7 +1,5 @@
 """Items with a time to live: they are there until it is over, and gone some time after."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import count
 from random import Random

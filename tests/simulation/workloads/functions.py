@@ -1,7 +1,5 @@
 """A function behind event source mappings. It is slow and fails in every way, and notes each call."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ of registers with one partition key, which are read by Query. The name of an ite
 "/" and its sort key if it is on a shelf.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from itertools import count

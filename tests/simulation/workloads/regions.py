@@ -1,7 +1,5 @@
 """Writers of the same few items in every region: puts of unique values, deletes, updates, and transactions."""
 
-from __future__ import annotations
-
 from itertools import count
 from random import Random
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Changes of the table's schema while everything else goes on: a global index is made, and made away with."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

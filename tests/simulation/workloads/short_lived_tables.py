@@ -1,7 +1,5 @@
 """Tables that are created, written, read and deleted within moments, as an application's tests do it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

@@ -1,8 +1,6 @@
 """A reader of a table's stream, as Lambda or a Kinesis adapter reads it: each shard from its beginning, each record
 once, and a child shard only after the end of its parent."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any, NamedTuple
 

@@ -3,8 +3,6 @@
 Every value is unique. A write that depends on its item also stores the value that it met, as `prev`.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from itertools import count
 from random import Random

@@ -4,14 +4,12 @@ Every value written is unique. A client token is sent again on purpose: after no
 at once; the transaction must happen once all the same.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from itertools import count
 from random import Random
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from tests.simulation.workloads.client import Client, Reply
 
@@ -24,7 +22,7 @@ SENT_AGAIN_MAX = 3
 CANCELED, CONFLICT = "TransactionCanceledException", "TransactionConflictException"
 IN_PROGRESS, CONDITION_FAILED = "TransactionInProgressException", "ConditionalCheckFailedException"
 
-Value: TypeAlias = str | None
+type Value = str | None
 """An item's unique token. None: there is no item."""
 
 

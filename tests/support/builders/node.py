@@ -3,8 +3,6 @@
 Every partition has three replicas, one on each of `NODES`. Everything here needs a running event loop.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Builds a router's real contexts and catalog, without a cluster."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Makes the sample writes on a real hosted replica."""
 
-from __future__ import annotations
-
 from tests.support.builders.node import commit
 from tests.support.samples.partition import Leader
 from trizone.replication.messages import NORMAL

@@ -1,7 +1,5 @@
 """Auto-admin in one process with stand-ins for storage nodes and routers, over the in-memory network."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """A gateway without a cluster, for arbitrary requests."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

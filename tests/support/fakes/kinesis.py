@@ -1,7 +1,5 @@
 """A Kinesis server in memory, with the limits of PutRecords and switches for its failures."""
 
-from __future__ import annotations
-
 import json
 import threading
 from base64 import b64decode

@@ -3,8 +3,6 @@
 A replica does no I/O, but returns effects. `Member` queues these, so that a test decides when each takes place.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from random import Random

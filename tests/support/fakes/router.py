@@ -1,7 +1,5 @@
 """Storage nodes, a catalog and a clock for tests of the router: scripted, over the memory transport."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass, field

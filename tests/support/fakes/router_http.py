@@ -1,7 +1,5 @@
 """One end of a connection for tests of the HTTP front: bytes in, answers out, without a socket."""
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterable
 from dataclasses import dataclass

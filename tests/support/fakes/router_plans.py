@@ -1,7 +1,5 @@
 """Plans of operations, without a network: what a request asks nodes for, and what it makes of their replies."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """A catalog that changes as auto-admin would change it, and requests about tables, for tests."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -5,6 +5,7 @@ import dis
 import inspect
 import pkgutil
 import textwrap
+from annotationlib import Format
 from inspect import Parameter
 from unittest.mock import patch
 
@@ -30,7 +31,7 @@ def edited(owner, name, old, new):
         source, defined = textwrap.dedent(inspect.getsource(function)), {}
         if source.count(old) != 1:
             raise BrokenMutantError(f"{name} must contain {old!r} exactly once")
-        exec("from __future__ import annotations\n" + source.replace(old, new), function.__globals__, defined)
+        exec(source.replace(old, new), function.__globals__, defined)
         if unknown := _global_names(defined[name].__code__) - {*function.__globals__, *vars(builtins)}:
             raise BrokenMutantError(f"the edit of {name} uses unknown names: {sorted(unknown)}")
         return defined[name]
@@ -82,7 +83,8 @@ def _misfit(original, new):
         return ""
     if inspect.iscoroutinefunction(original) != inspect.iscoroutinefunction(new):
         return "must be async" if inspect.iscoroutinefunction(original) else "must not be async"
-    expected, offered = inspect.signature(original), inspect.signature(new, follow_wrapped=False)
+    expected = inspect.signature(original, annotation_format=Format.STRING)
+    offered = inspect.signature(new, follow_wrapped=False, annotation_format=Format.STRING)
     parameters = expected.parameters.values()
     required = [each for each in parameters if each.default is Parameter.empty]
     if not (_accepts(offered, required) and _accepts(offered, parameters)):

@@ -1,7 +1,5 @@
 """Users, policies and tables for tests of authorization."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

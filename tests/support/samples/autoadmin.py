@@ -1,7 +1,5 @@
 """Nodes, tables and catalogs for the tests of auto-admin."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A catalog and the reports of its nodes, for tests of what is planned."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

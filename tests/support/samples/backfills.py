@@ -1,7 +1,5 @@
 """Items and a transform for the tests of `trizone table backfill`."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

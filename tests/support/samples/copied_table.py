@@ -1,7 +1,5 @@
 """A table with indexes and values of every type, and what a copy of it must preserve."""
 
-from __future__ import annotations
-
 EVERY_TYPE = {
     "text": {"S": "grüß 😀"},
     "empty": {"S": ""},

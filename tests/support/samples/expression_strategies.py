@@ -1,7 +1,5 @@
 """Strategies for expressions, and the text of raw trees."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

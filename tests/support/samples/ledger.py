@@ -1,7 +1,5 @@
 """A ledger partition in memory."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from tests.support.samples.transactions import identity

@@ -1,7 +1,5 @@
 """The same items in each format that can be compressed or archived, and ways to damage such a file."""
 
-from __future__ import annotations
-
 import bz2
 import gzip
 import io

@@ -1,7 +1,5 @@
 """A partition over a store in memory, driven as a leader drives it: decide, then apply what was proposed."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Partitions of one global table in several regions, driven without a network."""
 
-from __future__ import annotations
-
 import msgspec
 
 from tests.support.samples.partition import NOW_MS, TABLE, Leader

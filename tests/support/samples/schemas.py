@@ -1,7 +1,5 @@
 """Partitions with readers, a time to live or a stream."""
 
-from __future__ import annotations
-
 import msgspec
 
 from tests.support.samples.partition import NOW_MS, TABLE, Leader, item

@@ -1,7 +1,5 @@
 """A table's record."""
 
-from __future__ import annotations
-
 from trizone.cluster.catalog.topology import CatalogTable
 from trizone.dynamo.table import KeySchema, Table
 

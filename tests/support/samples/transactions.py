@@ -1,7 +1,5 @@
 """Requests of transactions as the router sends them to one partition of the samples' table."""
 
-from __future__ import annotations
-
 from hashlib import blake2b
 
 from tests.support.samples.partition import NOW_MS, Leader, item, key, values_json

@@ -1,7 +1,5 @@
 """A brute-force vector search that shares no code with the product, and vectors that are hard to rank."""
 
-from __future__ import annotations
-
 import math
 import struct
 

@@ -4,14 +4,12 @@ It keeps each file twice, as processes see it and as the platter holds it, with 
 journalled in order, as ext4 does: syncing a folder makes durable all changes of names up to the last one in it.
 """
 
-from __future__ import annotations
-
 import errno
 import posixpath
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from random import Random
-from typing import Final, TypeAlias
+from typing import Final
 
 from tests.support.simulated.loop_guard import note_disk_wait
 from trizone.cluster.runtime.disk import FileOrigin, Volume
@@ -19,7 +17,7 @@ from trizone.cluster.runtime.disk import FileOrigin, Volume
 SECTOR: Final = 512
 """What a power cut writes in whole or not at all."""
 
-Fault: TypeAlias = Callable[[str, str], OSError | None]
+type Fault = Callable[[str, str], OSError | None]
 """Asked before each operation ("write", "read", "sync", "allocate") on a path; what it returns is raised."""
 
 
@@ -34,7 +32,7 @@ class _Inode:
     number: int = 0
 
 
-_Names: TypeAlias = dict[str, "_Inode | None"]
+type _Names = dict[str, "_Inode | None"]
 """Path → file, or None for a folder."""
 
 

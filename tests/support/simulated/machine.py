@@ -1,7 +1,5 @@
 """The other seams of a simulated machine: clocks, threads, randomness, power."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Callable, Iterator

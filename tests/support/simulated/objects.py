@@ -1,7 +1,5 @@
 """Object stores in memory, for tests and the simulation."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

@@ -5,8 +5,6 @@ A context (`contextvars`) goes with every task, timer and callback that is made 
 whose each of them is.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Coroutine, Iterator

@@ -1,7 +1,5 @@
 """A simulated node's stores, in memory."""
 
-from __future__ import annotations
-
 from trizone.storagenode.storage.checkpoints.record import CheckpointKind
 from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.store import Store

@@ -1,8 +1,6 @@
 """An asyncio event loop on virtual time: when nothing is ready, time jumps to the next timer. One thread, no real
 waiting, and simulated processes that can be killed and stopped."""
 
-from __future__ import annotations
-
 import asyncio
 import selectors
 from collections import deque

@@ -1,7 +1,5 @@
 """A decorator for tests that run on the virtual loop."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine
 from functools import wraps
 from typing import Any

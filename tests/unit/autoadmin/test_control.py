@@ -1,7 +1,5 @@
 """What a leader may answer from its catalog alone, and what it may not."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import cast

@@ -1,7 +1,5 @@
 """`trizone cluster init` and `trizone certs`."""
 
-from __future__ import annotations
-
 import stat
 import tomllib
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Wrong use of the command line gets one sentence and exit code 2."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

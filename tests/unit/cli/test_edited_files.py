@@ -1,7 +1,5 @@
 """Files that people edit are read however Windows saved them, and errors name the line or the closest name."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import time

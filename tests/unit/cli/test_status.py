@@ -1,7 +1,5 @@
 """What `trizone status` makes of the catalog and the nodes' reports."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Unusual arguments, variables and settings work or get an error that names the cause."""
 
-from __future__ import annotations
-
 import os
 import sys
 import tomllib

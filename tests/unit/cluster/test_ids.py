@@ -1,7 +1,5 @@
 """Ids from an injected source of chance."""
 
-from __future__ import annotations
-
 from tests.support.simulated.machine import SeededRandom
 from trizone.cluster.ids import RANDOM_ID_MAX, cluster_id, random_id
 from trizone.cluster.runtime.random_source import SystemRandom

@@ -1,7 +1,5 @@
 """Key ranges, and partitions with such bounds in the topology and on the wire."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

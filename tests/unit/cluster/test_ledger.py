@@ -1,7 +1,5 @@
 """The ledger's rows move as its diagram says, and attempts that were left are brought to their end."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.fakes.router_tables import Catalog, on_demand

@@ -1,7 +1,5 @@
 """What a service's process does at its start and end."""
 
-from __future__ import annotations
-
 import asyncio
 import ctypes
 import errno

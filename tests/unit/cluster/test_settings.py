@@ -1,7 +1,5 @@
 """Settings files."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import get_origin, get_type_hints

@@ -1,7 +1,5 @@
 """Change rows: what is written is read back, and nothing that was damaged passes."""
 
-from __future__ import annotations
-
 import pytest
 
 from trizone.dynamo.change import Change, Touch, decode_change, encode_change, encode_touch

@@ -1,7 +1,5 @@
 """When items expire."""
 
-from __future__ import annotations
-
 import pytest
 
 from trizone.dynamo.expiry import PAST_SECONDS_MAX, expires_at, is_expired, needle_of

@@ -1,7 +1,5 @@
 """What an index holds of an item."""
 
-from __future__ import annotations
-
 import pytest
 
 from trizone.dynamo.errors import ApiError

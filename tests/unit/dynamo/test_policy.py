@@ -1,7 +1,5 @@
 """Policies: what documents may say, and what they mean."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

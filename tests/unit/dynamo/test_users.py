@@ -1,7 +1,5 @@
 """Users in the catalog: what auto-admin takes, what moves to routers and nodes, what survives a restart."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

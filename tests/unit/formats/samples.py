@@ -1,7 +1,5 @@
 """Small files of rows, and their reader."""
 
-from __future__ import annotations
-
 import io
 import json
 

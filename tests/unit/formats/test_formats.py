@@ -1,7 +1,5 @@
 """The readers and writers of the import and export formats."""
 
-from __future__ import annotations
-
 import csv
 import gzip
 import io

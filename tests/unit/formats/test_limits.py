@@ -1,7 +1,5 @@
 """A record of any format costs at most what a valid item does, and the largest valid items are still read."""
 
-from __future__ import annotations
-
 import asyncio
 import gzip
 import io

@@ -1,7 +1,5 @@
 """CSV of the AWS console and of spreadsheets, and workbooks."""
 
-from __future__ import annotations
-
 import io
 import sys
 import tracemalloc

@@ -1,7 +1,5 @@
 """The JSON that the CLI, the SDKs and other tools write around items."""
 
-from __future__ import annotations
-
 import io
 import json
 import tracemalloc

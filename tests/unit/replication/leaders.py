@@ -3,8 +3,6 @@
 A `Member` wraps the real `Replica` with a fake disk. The tests play replicas 2 and 3 by sending their messages.
 """
 
-from __future__ import annotations
-
 from tests.support.fakes.replication_member import Disk, Member
 from trizone.replication.lease import Contact
 from trizone.replication.membership import Membership

@@ -1,7 +1,5 @@
 """Tests membership changes: their steps, their encoding, their history in a log, and joint consensus."""
 
-from __future__ import annotations
-
 import pytest
 
 from trizone.replication.changes import AddLearner, Change, Promote, RemoveLearner, apply_change, leave_joint

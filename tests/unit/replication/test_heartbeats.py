@@ -5,8 +5,6 @@ One beat covers all partitions that a node leads: the node *enrols* each as a pa
 leader's lease. A partition whose beats have stopped is *overdue* for an election.
 """
 
-from __future__ import annotations
-
 import struct
 from random import Random
 

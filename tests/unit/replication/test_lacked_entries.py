@@ -1,7 +1,5 @@
 """A leader tells its followers which entries the slowest members lack, without messages while nothing changes."""
 
-from __future__ import annotations
-
 from tests.unit.replication.leaders import acknowledge, entries, leading, member
 from trizone.replication.changes import AddLearner
 from trizone.replication.membership import Member

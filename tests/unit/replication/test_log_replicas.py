@@ -4,8 +4,6 @@ A *log replica* stores the log but no items, and votes in place of an unavailabl
 position up to which it may trim its log.
 """
 
-from __future__ import annotations
-
 from tests.unit.replication.leaders import acknowledge, entries, leading, member
 from trizone.replication.changes import AddLearner, Promote
 from trizone.replication.membership import Member

@@ -1,7 +1,5 @@
 """Tests a replica whose applied state (its items) is damaged: it cannot lead or apply until that is restored."""
 
-from __future__ import annotations
-
 from tests.support.fakes.replication_member import Member
 from tests.unit.replication.leaders import acknowledge, entries, leading
 from trizone.replication.membership import Membership

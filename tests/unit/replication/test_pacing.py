@@ -4,8 +4,6 @@
 late. `Deadlines` keeps the next deadline of each partition.
 """
 
-from __future__ import annotations
-
 from math import inf
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests the building blocks of a replica: quorums, membership, timing, the log, and a follower's `Progress`."""
 
-from __future__ import annotations
-
 from itertools import product
 from random import Random
 

@@ -4,8 +4,6 @@ A replica does no I/O: each call returns effects, which the fake `Member` around
 the other replicas. Every message begins with its sender, its receiver and its epoch (Raft's term).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 

@@ -30,8 +30,6 @@ Append at a time. In these commands, N, M, A and B are replicas:
     show                      print the state of all replicas
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator
 from functools import partial

@@ -1,7 +1,5 @@
 """How ranges of hashes are cut, compared and mended, over regions that are dicts."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 from random import Random

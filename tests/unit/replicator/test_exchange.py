@@ -1,7 +1,5 @@
 """What regions tell each other of their tables: all of it once, then a hash, and all again to whoever has forgotten."""
 
-from __future__ import annotations
-
 from tests.support.samples.partition import TABLE
 from tests.support.samples.regional import EAST, WEST
 from trizone.cluster.wire import regions_pb2

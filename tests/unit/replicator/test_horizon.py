@@ -1,7 +1,5 @@
 """Up to which stamp tombstones may go, and when: over regions that only say how far they are."""
 
-from __future__ import annotations
-
 from typing import Any, cast
 
 import msgspec

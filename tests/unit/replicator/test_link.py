@@ -1,7 +1,5 @@
 """One partition's way to one region: what is read, sent again, confirmed, and what is told of it."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any, cast
 

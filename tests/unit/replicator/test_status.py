@@ -1,7 +1,5 @@
 """What a replicator tells of its links, in metrics and on the terminal."""
 
-from __future__ import annotations
-
 import json
 from unittest.mock import Mock
 

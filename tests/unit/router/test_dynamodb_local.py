@@ -1,7 +1,5 @@
 """The answers and the warning for clients that expect DynamoDB Local."""
 
-from __future__ import annotations
-
 import pytest
 
 from trizone.api.http.messages import HttpRequest, plain_response

@@ -1,7 +1,5 @@
 """The gateway: what becomes of every request, on the wire. Cases of bug reports about DynamoDB-compatible servers."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import zlib

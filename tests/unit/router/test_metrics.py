@@ -1,7 +1,5 @@
 """What a router counts, by operation and by table."""
 
-from __future__ import annotations
-
 import pytest
 
 from trizone.router import metrics

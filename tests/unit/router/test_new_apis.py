@@ -1,7 +1,5 @@
 """Two toy APIs, one with REST routes and one with forms, join a router without a change to its files."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

@@ -1,7 +1,5 @@
 """One request cannot cost much more than the largest valid one."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """A router over real sockets and an in-memory cluster: when it serves, where, what it counts, and how it ends."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from typing import Any

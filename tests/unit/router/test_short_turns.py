@@ -1,7 +1,5 @@
 """No request holds the event loop for long: large ones proceed in steps, and small ones pass them."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import time

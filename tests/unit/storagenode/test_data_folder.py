@@ -1,7 +1,5 @@
 """A storage node's folder is its own, and what it tells others of its address."""
 
-from __future__ import annotations
-
 import os
 import socket
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A follower's lane goes on, whatever became of reading the entries that it lacks."""
 
-from __future__ import annotations
-
 from unittest.mock import Mock
 
 import pytest

@@ -1,7 +1,5 @@
 """The last sync of a storage node that is stopping."""
 
-from __future__ import annotations
-
 from unittest.mock import Mock
 
 import pytest

@@ -1,7 +1,5 @@
 """The drill's verdicts, its Compose file and its refusals."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

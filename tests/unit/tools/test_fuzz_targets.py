@@ -1,7 +1,5 @@
 """The fuzzing targets take their own seeds, and notice what they are there to notice."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 

@@ -1,7 +1,5 @@
 """The comparison of the Parity Suite's results with the list of tests that wait for later work."""
 
-from __future__ import annotations
-
 import importlib.util
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The picture of a chaos run: what is drawn for which numbers."""
 
-from __future__ import annotations
-
 from xml.etree import ElementTree
 
 from tests.chaos.harness.timeline import LEFT, WIDTH, Marked, by_second, picture

@@ -7,8 +7,6 @@ have not read yet, and disconnects the slowest clients when there are too many.
 Pure: the time is an argument.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Final, Protocol

@@ -9,8 +9,6 @@ and its request is dispatched with `is_refused`, which the handler answers as ov
 `intake.arriving` counts the bytes held of all incomplete bodies, small ones too, and has a hard limit.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import deque

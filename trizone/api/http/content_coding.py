@@ -3,8 +3,6 @@
 Functions that return `Steps` are generators that pause between slices of work, so that other requests can run.
 """
 
-from __future__ import annotations
-
 import re
 import zlib
 

@@ -5,8 +5,6 @@ https://fetch.spec.whatwg.org/#http-cors-protocol. That does not stop a page who
 (DNS rebinding), so the router also refuses the requests of pages that are not allowed.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Mapping
 from typing import Final
@@ -23,7 +21,7 @@ _THIS_MACHINE = re.compile(rb"https?://(([\w-]+\.)*localhost|127(\.\d{1,3}){3}|\
 _ADDRESS = re.compile(rb"(\d{1,3}(\.\d{1,3}){3}|\[[0-9a-f:.]+\])(:\d{1,5})?", re.IGNORECASE)
 _REFUSED: Final = "This web page may not use the cluster; add it to page_origins."
 
-_Handle = Callable[[HttpRequest, Respond], None]
+type _Handle = Callable[[HttpRequest, Respond], None]
 
 
 class CrossOrigin:

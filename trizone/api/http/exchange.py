@@ -3,8 +3,6 @@
 `HttpConnection` queues one `HttpExchange` for each request, and passes its `respond` to the request's handler.
 """
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from trizone.api.http.messages import NO_REPLY, HttpRequest, HttpResponse

@@ -1,7 +1,5 @@
 """Measures and rewrites the head of an HTTP request: its request line and its headers, named in lower case. Pure."""
 
-from __future__ import annotations
-
 from trizone.api.http.content_coding import FIRST_ACCEPT_ENCODING
 from trizone.dynamo.digits import DIGITS_MAX, saturated
 

@@ -1,7 +1,5 @@
 """The page that a browser gets at a router's address."""
 
-from __future__ import annotations
-
 import html
 import re
 import shlex

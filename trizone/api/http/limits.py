@@ -3,8 +3,6 @@
 All addresses of an IPv6 /64 count as one, since a single client gets a whole /64.
 """
 
-from __future__ import annotations
-
 import ipaddress
 
 ADDRESSES_MAX = 100_000

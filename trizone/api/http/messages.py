@@ -3,12 +3,9 @@
 It also answers the requests that belong to no API, such as the health check `GET /`.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Callable, Mapping
-from typing import TypeAlias
 
 import msgspec
 
@@ -108,8 +105,8 @@ class HttpResponse(msgspec.Struct):
 NO_REPLY = HttpResponse(0, b"", "")
 """Closes the connection in place of a response."""
 
-Respond: TypeAlias = Callable[[HttpResponse], None]
-Handle: TypeAlias = Callable[[HttpRequest, Respond], None]
+type Respond = Callable[[HttpResponse], None]
+type Handle = Callable[[HttpRequest, Respond], None]
 
 
 def with_reason(answer: HttpResponse, error: ApiError) -> HttpResponse:

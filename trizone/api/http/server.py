@@ -3,8 +3,6 @@
 Every wait has a timeout. One timer checks all connections once a second, so a request needs no timer of its own.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from email.utils import formatdate

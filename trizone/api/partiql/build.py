@@ -4,10 +4,8 @@ Expressions first become *terms* (`terms.py`). The enclosing clause then makes e
 Values are not stored in the statement: each gets a numbered *slot*, which is filled for every request.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
-from typing import Any, TypeAlias, cast
+from typing import Any, cast
 
 from lark import Token, Tree
 from lark.exceptions import VisitError
@@ -40,7 +38,7 @@ OPERATORS_MAX = 300
 """The limit on a statement's operators, as in an expression. It bounds the depth of the trees that evaluators walk."""
 _EMPTY_NAME = "Path component cannot be an empty string"
 
-_Children: TypeAlias = list[Any]
+type _Children = list[Any]
 
 
 def build(syntax: Tree[Token], slots: Slots) -> tuple[statements.Statement, int]:

@@ -3,8 +3,6 @@
 Each selected path is a column, named by its last step: `SELECT a.b` returns rows with a top-level attribute `b`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import orjson

@@ -4,8 +4,6 @@
 refers to it by a numbered *slot*. Checks of values are added to `Slots.checks`, and run for each request.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import cast
 

@@ -12,8 +12,6 @@ A token's *kind* is the name of its terminal in the grammar. The helpers share t
     kinds     the kinds of all tokens of the statement
 """
 
-from __future__ import annotations
-
 from lark import Token, Tree
 from lark.exceptions import UnexpectedToken
 

@@ -3,8 +3,6 @@
 Reading is iterative however deep a statement nests: `read` gives a tree for `build` to walk without recursion.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import cache

@@ -5,8 +5,6 @@ DynamoDB scans instead if any read lacks a partition key, has two different cond
 another way (measured, November 2026: ExtendDB, split.rs). `planning` needs a scan less often, and merges reads.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import islice, product
 from typing import NamedTuple

@@ -4,11 +4,9 @@ In `stage <> "SHIPPED"`, the double quotes name an attribute that no item has, s
 `pk = 'a'`, a table whose key is `PK` is scanned in vain. Such a name is a *suspect* until an item proves to have it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from contextlib import suppress
-from typing import Final, NamedTuple, TypeAlias, cast
+from typing import Final, NamedTuple, cast
 
 from lark import Token, Tree
 
@@ -16,7 +14,7 @@ from trizone.api.partiql.build import unquoted
 from trizone.api.partiql.grammar import read
 from trizone.dynamo.errors import ApiError
 
-_Node: TypeAlias = Tree[Token]
+type _Node = Tree[Token]
 
 _COMPARISONS: Final = frozenset({"compare", "among", "not_among"})
 """Rules with two operands, of which either may be the value."""

@@ -10,8 +10,6 @@ Two planners divide a SELECT into ranges differently, so the version says whose 
 with the token's planner, whatever its own setting.
 """
 
-from __future__ import annotations
-
 from base64 import b64encode
 from binascii import a2b_base64
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ A parsed statement refers to its values by numbered *slots*. Each slot has a *te
 its value for one request. A *strict rule* optionally refuses what Trizone could run but DynamoDB would not.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from collections.abc import Set as AbstractSet

@@ -4,8 +4,6 @@ A condition refers to each value by its *slot*, an index into the request's `val
 `keys.hash` names the attributes of the partition key, and `keys.range` those of the sort key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import cmp_to_key
 

@@ -3,8 +3,6 @@
 All checks raise ApiError. A condition refers to each value by its *slot*, an index into the request's `values`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from collections.abc import Set as AbstractSet
 from itertools import product

@@ -4,8 +4,6 @@ A *slot* is an index into a list of values that is built for each request, so th
 other parameters. The slot's *template* (`values.py`) says how to build its value from literals and parameters.
 """
 
-from __future__ import annotations
-
 import re
 
 from trizone.api.partiql import values

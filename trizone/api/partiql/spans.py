@@ -3,17 +3,14 @@
 So `sk IN [1, 9]` reads two rows, not all between them. A *row key* is an item's key, encoded as ordered bytes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
-from typing import TypeAlias
 
 from trizone.api.partiql.planning import equated, is_range_of
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.table import KeySchema
 
-Span: TypeAlias = tuple[bytes, bytes]
+type Span = tuple[bytes, bytes]
 """Row keys from the first, inclusive, to the second, exclusive."""
 
 

@@ -4,9 +4,7 @@ The trees refer to each value by its *slot*, an index into a list that is built 
 Slots are filled by the statement's own literals and by the request's parameters, see `values.py`.
 """
 
-from __future__ import annotations
-
-from typing import Literal, TypeAlias
+from typing import Literal
 
 import msgspec
 
@@ -46,7 +44,7 @@ class Insert(msgspec.Struct, frozen=True):
     item: int
 
 
-Returning: TypeAlias = Literal["ALL_OLD", "ALL_NEW", "UPDATED_OLD", "UPDATED_NEW"]
+type Returning = Literal["ALL_OLD", "ALL_NEW", "UPDATED_OLD", "UPDATED_NEW"]
 
 
 class Update(msgspec.Struct, frozen=True):
@@ -72,7 +70,7 @@ class Exists(msgspec.Struct, frozen=True):
     select: Select
 
 
-Statement: TypeAlias = Select | Insert | Update | Delete | Exists
+type Statement = Select | Insert | Update | Delete | Exists
 
 
 def is_read(statement: Statement) -> bool:

@@ -6,12 +6,9 @@ condition that DynamoDB derives from the WHERE clause; see `key_reads.py`.
 The sources are the measurements of ExtendDB and Floci, September and November 2026.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from collections.abc import Set as AbstractSet
 from itertools import pairwise
-from typing import TypeAlias
 
 from trizone.api.partiql.key_reads import KeyRead
 from trizone.api.partiql.planning import OVERLAP, ReadPlan, sorted_by_partition_key
@@ -27,7 +24,7 @@ from trizone.dynamo.values import AttributeValue
 READS_MAX = 50
 READS_PER_PAGE = 10
 
-Bounds: TypeAlias = Callable[[tree.Condition], Span]
+type Bounds = Callable[[tree.Condition], Span]
 """A function that returns the range of encoded keys that a key condition selects."""
 
 

@@ -3,10 +3,8 @@
 `build.py` creates them. Each keeps a `token`, whose position error messages show.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from lark import Token
 
@@ -93,4 +91,4 @@ class MissingLiteral:
     token: Token
 
 
-Term: TypeAlias = Attribute | Scalar | Placeholder | Collection | Tuple | FunctionCall | Sum | Test | MissingLiteral
+type Term = Attribute | Scalar | Placeholder | Collection | Tuple | FunctionCall | Sum | Test | MissingLiteral

@@ -4,8 +4,6 @@
 refers to it by a numbered *slot*. Checks of values are added to `Slots.checks`, and run for each request.
 """
 
-from __future__ import annotations
-
 from trizone.api.partiql.conditions import check_call, checked, wrong_count
 from trizone.api.partiql.faults import malformed, token_position
 from trizone.api.partiql.slots import Slots

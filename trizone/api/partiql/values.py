@@ -3,10 +3,7 @@
 Templates are built once, when the statement is parsed. `fill` makes attribute values of them for each request.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import TypeAlias
 
 import msgspec
 
@@ -51,7 +48,7 @@ class SetOf(msgspec.Struct, frozen=True):
     members: tuple[Template, ...]
 
 
-Template: TypeAlias = Constant | Parameter | ListOf | MapOf | SetOf
+type Template = Constant | Parameter | ListOf | MapOf | SetOf
 
 
 def fill(template: Template, parameters: Sequence[AttributeValue]) -> AttributeValue:

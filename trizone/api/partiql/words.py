@@ -1,7 +1,5 @@
 """PartiQL's reserved words: those of SQL-92 and a few more. As names they must be quoted."""
 
-from __future__ import annotations
-
 # Words of the grammar, and the terminals that they are read as.
 KEYWORDS = {
     "select": "_SELECT", "from": "_FROM", "where": "_WHERE", "order": "_ORDER", "by": "_BY", "asc": "DIRECTION",

@@ -3,8 +3,6 @@
 A *dimension* is what one scalable target adjusts: the read or write capacity of a table or of one of its indexes.
 """
 
-from __future__ import annotations
-
 import re
 from hashlib import blake2b
 from typing import Final

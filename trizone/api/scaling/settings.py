@@ -3,8 +3,6 @@
 A *scalable target* holds these settings for one *dimension*: the read or write capacity of a table or index.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

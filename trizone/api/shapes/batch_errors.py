@@ -4,8 +4,6 @@ DynamoDB repeats the whole map in them: BatchGetItem as JSON, BatchWriteItem as 
 fidelity tests and the Parity Suite.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

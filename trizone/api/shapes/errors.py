@@ -3,8 +3,6 @@
 DynamoDB's messages for wrong types name Java classes, which callers pass as `java`.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

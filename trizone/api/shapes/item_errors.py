@@ -7,8 +7,6 @@ them differently. The special cases below follow no principle: they reproduce ob
 Sources: AWS's fidelity tests, and the Parity Suite's tableNameUnits and validation-ordering tests.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Loads AWS's service model of DynamoDB and its streams, and provides the validator of each operation's requests."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import cache
 from importlib.resources import files

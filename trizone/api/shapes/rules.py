@@ -4,8 +4,6 @@ Sources: the texts that DynamoDB answers, as the Parity Suite records them, and 
 tables also DDB-TABLE-457 in the findings of AWS's controller for Kubernetes.
 """
 
-from __future__ import annotations
-
 NAME_PATTERN = "[a-zA-Z0-9_.-]+"
 NAME_LENGTH_MAX = 255
 ARN_LENGTH_MAX = 1024

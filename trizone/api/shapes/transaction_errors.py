@@ -1,7 +1,5 @@
 """Checks the constraints of TransactWriteItems and TransactGetItems that the service model does not describe."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -11,8 +11,6 @@ hold; only if not, `gather` walks again for the texts.
 Attribute values are not entered: `dynamo.values` checks them while it makes them canonical. Here they are only objects.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
@@ -38,10 +36,10 @@ MODEL_PACKAGE = "com.amazonaws.dynamodb.v20120810"
 INTEGER_BITS = {"integer": 31, "long": 63}
 """The bits of each integer type, without the sign."""
 
-Check = Callable[[Any], bool]
+type Check = Callable[[Any], bool]
 """Raises SerializationException for a wrong type; says whether the constraints hold."""
 
-Gather = Callable[[Any, str, list[str]], None]
+type Gather = Callable[[Any, str, list[str]], None]
 """Appends the texts of failed constraints of a value at a path."""
 
 
@@ -407,7 +405,7 @@ def _narrowed(value: float, type_: str) -> int | float:
 
 # --- constraints ---
 
-Test = tuple[Callable[[Any], bool], str]
+type Test = tuple[Callable[[Any], bool], str]
 """A constraint: its predicate, and the message for a value that fails it."""
 
 

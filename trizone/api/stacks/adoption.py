@@ -10,8 +10,6 @@ stacks are the `owners` of tables, and which tables this stack has `retained`: g
 In a stack's record of a table, `physical_id` is its name, `fixed_id` its TableId, and `definition` its properties.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Container, Mapping
 

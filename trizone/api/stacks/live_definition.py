@@ -7,8 +7,6 @@ The `known` definitions are the stack's own for this table, oldest first. They d
 the stack manages.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Any, Final
 

@@ -6,8 +6,6 @@ A `StackResource` is the stack's record of a resource: `physical_id` is a table'
 `definition` its properties, and `earlier` those that it is being updated from. `site` is a snapshot of the cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 

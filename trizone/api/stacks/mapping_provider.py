@@ -6,8 +6,6 @@ update is complete. A `Site` is the cluster at one moment.
 """
 
 # ruff: noqa: ARG002 - the providers share one interface
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Iterator
 from functools import partial
 from typing import Final

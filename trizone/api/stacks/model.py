@@ -4,17 +4,15 @@ A resource's *logical id* is its name in the template, and its *physical id* its
 such as a TableId, tells it from a later resource of the same name. A *provider* implements one type of resource.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
-from typing import Any, Final, Literal, TypeAlias
+from typing import Any, Final, Literal
 
 import msgspec
 
 from trizone.formats.templates.kinds import GLOBAL_TABLE, TABLE
 
-Definition: TypeAlias = dict[str, Any]
+type Definition = dict[str, Any]
 """A resource's properties in its provider's canonical form."""
 
 TABLE_TYPES: Final = (TABLE, GLOBAL_TABLE)

@@ -13,8 +13,6 @@ existing one into the stack. A resource `is_settled` once its creation or update
 is a Lambda event source mapping.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator, Mapping
 from contextlib import suppress
 from typing import Final, NamedTuple

@@ -3,8 +3,6 @@
 A schema is a type, a list of one schema, or a dictionary of them in which "!" marks required members.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final
 

@@ -9,10 +9,8 @@ beginning with the last that was fully applied. To *adopt* a table is to take an
 """
 
 # ruff: noqa: ARG002 - the providers share one interface
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from trizone.api.stacks.model import Definition, PropertyError, Stack, StackResource
 from trizone.api.stacks.stages import Stage
@@ -23,7 +21,7 @@ from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.table import Table
 from trizone.formats.templates.names import LocalTable, LocalTables
 
-DryRun: TypeAlias = Callable[[str, dict[str, Any], Table | None], Table | None]
+type DryRun = Callable[[str, dict[str, Any], Table | None], Table | None]
 """Checks an operation's request without effect, and returns the table as it would be afterwards. Raises ApiError."""
 
 
@@ -107,7 +105,7 @@ class Site(NamedTuple):
             )
 
 
-Step: TypeAlias = Callable[[Site], Iterable[ApiCall]]
+type Step = Callable[[Site], Iterable[ApiCall]]
 """A function that returns the requests that one part of a change still needs.
 It is called again after any transient failure, so it can wait by raising `ResourceInUseException`.
 """

@@ -6,8 +6,6 @@ cluster at one moment.
 """
 
 # ruff: noqa: ARG002 - the providers share one interface
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any, Final
 

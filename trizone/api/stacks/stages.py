@@ -7,8 +7,6 @@ A `TableState` has a table as it is (`live`), its properties in the template (`w
 updated from (`resource.earlier`). So `any(requests.step(state))` asks whether that step has anything to change.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from enum import IntEnum
 from typing import Final

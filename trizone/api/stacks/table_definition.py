@@ -12,8 +12,6 @@ All checks raise PropertyError.
 Sources: CloudFormation's user guide and resource schemas; texts as public reports quote them (aws-cdk#14920).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

@@ -6,8 +6,6 @@ is the TableId. A `Site` is the cluster at one moment.
 """
 
 # ruff: noqa: ARG002 - the providers share one interface
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from functools import partial

@@ -12,10 +12,8 @@ A definition's "Scaling" has the keys "direction/index/region". The index is emp
 writes. A definition has the key `MODE` only if the table is to be strongly consistent.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 import orjson
 from msgspec.structs import replace
@@ -41,9 +39,9 @@ from trizone.dynamo.regions import replica_of
 from trizone.dynamo.scaling import find_target
 from trizone.dynamo.table import Attachments, Index, ScalingDimension, Table
 
-ApiCall: TypeAlias = tuple[str, dict[str, Any]]
+type ApiCall = tuple[str, dict[str, Any]]
 """An operation's name and its request."""
-Requests: TypeAlias = Iterator[ApiCall]
+type Requests = Iterator[ApiCall]
 
 _UNITS: Final = "ProvisionedThroughput"
 _CEILINGS: Final = "OnDemandThroughput"

@@ -10,8 +10,6 @@ does if the nested template was deployed first.
 resource's `physical_id` is its name, and its `fixed_id`, such as a TableId, tells it from a later one of that name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from msgspec.structs import replace

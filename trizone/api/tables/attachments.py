@@ -3,8 +3,6 @@
 A table and each of its streams have their own. A stream is identified by its *label*, the time at the end of its ARN.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import msgspec

@@ -5,8 +5,6 @@ Trizone tracks hot keys whatever the setting says. An `index` of None stands for
 The rules and messages follow the API reference and recorded DynamoDB responses.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import msgspec

@@ -1,7 +1,5 @@
 """Builds the throughput members that DescribeTable shows both for a table and for its global indexes."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from trizone.dynamo.definition.spec import ON_DEMAND_READ_UNITS, ON_DEMAND_WRITE_UNITS

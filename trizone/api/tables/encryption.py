@@ -5,8 +5,6 @@ Nothing here checks that the key exists. The auto-admin service looks it up, if 
 Recorded DynamoDB responses: DDB-TABLE-018, 031, 044, 047, 082 and 442. All functions raise ValidationException.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

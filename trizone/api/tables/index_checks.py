@@ -3,8 +3,6 @@
 All checks raise ApiError. `defined` has the names in the request's AttributeDefinitions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 

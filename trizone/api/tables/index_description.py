@@ -1,7 +1,5 @@
 """Describes a table's indexes for the responses of DescribeTable and related operations."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 

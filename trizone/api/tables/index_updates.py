@@ -7,8 +7,6 @@ and for vector indexes AWS's fidelity tests and the answers that ExtendDB record
 ApiError.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 

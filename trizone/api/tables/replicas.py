@@ -12,8 +12,6 @@ follow DynamoDB in October 2026 (DDB-TABLE-223 and 307 in the findings of AWS's 
 reports. All checks raise ApiError.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final
 

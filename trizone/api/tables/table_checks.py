@@ -5,8 +5,6 @@ The Parity Suite is an external conformance suite. Ids such as DDB-TABLE-442 nam
 controller for Kubernetes record.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
@@ -18,7 +16,7 @@ INVALID = "One or more parameter values were invalid: "
 CAPACITY_UNITS_MAX = 1_000_000_000_000
 TABLE_CLASSES = ("STANDARD", "STANDARD_INFREQUENT_ACCESS")
 
-KeySchemaElements = Sequence[dict[str, str]]
+type KeySchemaElements = Sequence[dict[str, str]]
 
 
 def not_supported(member: str) -> ApiError:

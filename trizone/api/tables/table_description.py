@@ -1,7 +1,5 @@
 """Builds the TableDescription of DescribeTable and related operations from the catalog."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Any

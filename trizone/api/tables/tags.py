@@ -3,8 +3,6 @@
 Messages follow recorded DynamoDB responses (DDB-TABLE-105 to 110 and 372).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Any, Final
 from unicodedata import category

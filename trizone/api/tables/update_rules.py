@@ -4,8 +4,6 @@ Messages and their order: as DynamoDB answered in October 2026, see DDB-TABLE-17
 findings of AWS's controller for Kubernetes (aws-controllers-k8s/dynamodb-controller, docs/api-quirks).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

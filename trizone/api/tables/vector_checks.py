@@ -5,8 +5,6 @@ An `element` is one index as the request defines it. `index_checks.py` has the r
 Messages follow AWS's fidelity tests, its agent toolkit and ExtendDB's records. The one for duplicates is our own.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Mapping
 from typing import Any, Final

@@ -5,8 +5,6 @@ It rises on request and with provisioned capacity, and never falls. An `index` o
 Recorded DynamoDB responses: DDB-TABLE-039, 061, 128, 134 and 155. Checks raise ValidationException.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

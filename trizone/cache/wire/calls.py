@@ -5,8 +5,6 @@ In DAX's protocol, a connection is a sequence of CBOR values. The first five are
 `SERVICE`, the method's id, and the arguments.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from trizone.cache.wire.cbor import MORE, CborReader, WireError, expect

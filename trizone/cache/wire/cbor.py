@@ -5,8 +5,6 @@ to 27 there mean that the argument follows in 1, 2, 4 or 8 bytes. 31 means an in
 ends; the reader represents it as -1.
 """
 
-from __future__ import annotations
-
 import struct
 from dataclasses import dataclass
 from typing import Any, Final

@@ -5,10 +5,8 @@ as [format, tree, values], and a projection as [format, paths]. A node is [opera
 node holds a position in the values.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
-from typing import Any, TypeAlias
+from typing import Any
 
 from trizone.cache.wire import cbor
 from trizone.cache.wire.cbor import Tagged, WireError, expect, sized
@@ -19,10 +17,10 @@ from trizone.dynamo.expressions.compile import EXPRESSION_SIZE_MAX
 from trizone.dynamo.expressions.paths import Steps, check_apart, check_depth
 from trizone.dynamo.values import AttributeValue, Item
 
-Paths: TypeAlias = tuple[Steps, ...]
+type Paths = tuple[Steps, ...]
 """A projection. It is empty for the whole item."""
 
-PathTree: TypeAlias = dict[str | int, Any]
+type PathTree = dict[str | int, Any]
 """For each step the tree below it, or the position of the path that ends there."""
 
 _FORMAT = 1

@@ -5,10 +5,7 @@ CBOR value, followed by the raw sort key if there is one. A raw number has the o
 below. `read_` functions decode, and `wire_` functions encode.
 """
 
-from __future__ import annotations
-
 from binascii import a2b_base64
-from typing import TypeAlias
 
 from trizone.cache.wire import cbor
 from trizone.cache.wire.cbor import WireError
@@ -17,7 +14,7 @@ from trizone.dynamo.keys import wrong_key
 from trizone.dynamo.number import DIGITS_MAX, normalise
 from trizone.dynamo.values import Item
 
-Schema: TypeAlias = tuple[tuple[str, str], ...]
+type Schema = tuple[tuple[str, str], ...]
 """The name and type of the partition key, and those of the sort key if there is one."""
 
 # A numeric sort key is ±0.digits × 10^exponent. A header holds the sign and the exponent. Groups of three digits follow

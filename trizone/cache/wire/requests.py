@@ -5,8 +5,6 @@ protocol's. Items and expressions are byte strings with further CBOR inside. An 
 the id of a list of attribute names, followed by a value for each name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 

@@ -8,8 +8,6 @@ The clients read some maps only if their length is indefinite, and others only i
 definite map for an empty result, without an error, wherever an `OpenMap` stands here.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Mapping, Sequence
 from typing import Any

@@ -4,8 +4,6 @@
 attribute names with the id of their list.
 """
 
-from __future__ import annotations
-
 from binascii import a2b_base64, b2a_base64
 from collections.abc import Callable, Sequence
 from hashlib import blake2b

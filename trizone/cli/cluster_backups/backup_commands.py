@@ -4,8 +4,6 @@ Backups are kept in the *archive*, a folder or S3 bucket in which each cluster h
 `copy` is its copy of the catalog (tables, users, stacks and event source mappings), or None if that file is damaged.
 """
 
-from __future__ import annotations
-
 import argparse
 from collections import Counter
 from collections.abc import Iterable, Mapping

@@ -1,7 +1,5 @@
 """Defines the arguments of `trizone cluster backup`, `trizone cluster restore` and `trizone archive`."""
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import re

@@ -5,8 +5,6 @@ A `Finding` is one thing to restore, such as a backup or a recovery window, whet
 window is only partly restorable, `intact` has its usable periods.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -4,8 +4,6 @@ It watches a running cluster, or runs a command against a temporary one. Routers
 in *pages*. An `Observation` adds the pages up, and `Advice` turns it into the report.
 """
 
-from __future__ import annotations
-
 import selectors
 import signal
 import socket

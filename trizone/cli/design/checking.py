@@ -1,7 +1,5 @@
 """Runs `trizone design check`, which tries a design file's access patterns on a temporary cluster."""
 
-from __future__ import annotations
-
 import signal
 import sys
 from contextlib import closing

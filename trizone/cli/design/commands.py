@@ -1,7 +1,5 @@
 """The options of `trizone design`. The actions are imported when they run."""
 
-from __future__ import annotations
-
 import argparse
 import logging
 from pathlib import Path

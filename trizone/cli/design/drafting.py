@@ -3,8 +3,6 @@
 A design file describes tables and their access patterns in TOML, for `trizone design check`.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

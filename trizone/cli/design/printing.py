@@ -1,7 +1,5 @@
 """Prints the report of `trizone design check` and `trizone design advise`."""
 
-from __future__ import annotations
-
 import json
 import textwrap
 from math import ceil

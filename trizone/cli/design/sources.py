@@ -1,7 +1,5 @@
 """Reads the tables for `trizone design init`, with the readers of `table import` and `stack`."""
 
-from __future__ import annotations
-
 import dataclasses
 import os
 import re

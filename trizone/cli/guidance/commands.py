@@ -1,16 +1,13 @@
 """`trizone help` and `trizone completion`, which describe the command line itself."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Callable
 from functools import partial
-from typing import TypeAlias
 
 from trizone.errors import CommandError
 from trizone.toolkit.terminal.arguments import Parser
 
-ParserFactory: TypeAlias = Callable[[str | None], Parser]
+type ParserFactory = Callable[[str | None], Parser]
 """Builds the command line with one command, or for None with all."""
 
 

@@ -1,7 +1,5 @@
 """Names the clusters that do run, for a command that found none. It reads records, and connects to nothing."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import shlex

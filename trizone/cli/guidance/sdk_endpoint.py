@@ -4,8 +4,6 @@ The variable may name AWS, a tunnel to it or an emulator. So it counts only for 
 request without credentials, that it is Trizone. Commands that change a cluster never follow it.
 """
 
-from __future__ import annotations
-
 import argparse
 import ipaddress
 import os

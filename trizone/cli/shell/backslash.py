@@ -1,7 +1,5 @@
 """The shell's backslash commands. Those that list something write rows in the chosen format, as statements do."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any, Final

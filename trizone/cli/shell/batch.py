@@ -1,7 +1,5 @@
 """Runs statements from -e or from standard input, and stops at the first error."""
 
-from __future__ import annotations
-
 import codecs
 import io
 import sys

@@ -1,7 +1,5 @@
 """Defines and starts `trizone sql` and `trizone demo`."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

@@ -1,7 +1,5 @@
 """Suggests how to finish the word at the cursor: keywords, commands, tables, indexes and attributes. Pure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping
 from itertools import pairwise

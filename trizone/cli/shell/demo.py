@@ -8,8 +8,6 @@ The table has the single-table design of examples/ecommerce.py:
     ORDER#1001    ITEM#01                  what is in an order
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from decimal import Decimal
 from itertools import islice

@@ -4,8 +4,6 @@ The child has a session of its own, so that Ctrl-C at the prompt does not reach 
 closes, which happens even if the demo is killed. It answers with one line of JSON: its data directory, or an error.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

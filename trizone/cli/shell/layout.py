@@ -1,7 +1,5 @@
 """Arranges items as lines for a terminal: a table if that fits its width, else one block for each item. Pure."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Finds the partitions that hold a key. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 import msgspec

@@ -1,7 +1,5 @@
 """The choices that the shell's options make, and that its commands can change."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 FORMATS: Final = ("table", "json", "typed-json", "csv")

@@ -1,7 +1,5 @@
 """The shell's prompt in a terminal: editing, history, completion and the pager. Only this file uses prompt_toolkit."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -3,8 +3,6 @@
 No format passes on a control character from an item. JSON escapes it without loss.
 """
 
-from __future__ import annotations
-
 import io
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Looks up tables' definitions for the shell, and the names that it completes."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Iterable

@@ -4,8 +4,6 @@ A statement ends at a semicolon outside quotes and comments. A command begins wi
 begin, and ends with its line.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """The shell's state, and the running of one statement or command."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import sys

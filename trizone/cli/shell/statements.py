@@ -1,7 +1,5 @@
 """Sends one PartiQL statement, follows its pages, and adds up what they cost."""
 
-from __future__ import annotations
-
 import sys
 import threading
 import time

@@ -1,7 +1,5 @@
 """Names the usual mistakes in a statement, where DynamoDB's message says little. Pure."""
 
-from __future__ import annotations
-
 import re
 
 from trizone.api.partiql.words import RESERVED

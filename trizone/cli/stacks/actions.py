@@ -3,8 +3,6 @@
 Text from a template is escaped, so that it cannot control the terminal or inject commands into a shell.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

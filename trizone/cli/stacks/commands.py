@@ -1,7 +1,5 @@
 """The options of `trizone stack deploy`, `plan`, `list` and `delete`, and those that other commands share."""
 
-from __future__ import annotations
-
 import argparse
 from pathlib import Path
 from typing import Final

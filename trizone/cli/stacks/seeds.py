@@ -4,8 +4,6 @@ A seed is initial data for tables, and a serverless.yml can name its own. For `t
 loads those. For `trizone up` and `trizone run`, it takes a path.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 from pathlib import Path

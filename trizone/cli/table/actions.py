@@ -1,7 +1,5 @@
 """`trizone table describe` and `trizone table delete`, which use DynamoDB's API with the caller's permissions."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Iterator
 from contextlib import suppress

@@ -3,8 +3,6 @@
 A backfill changes every item of a live table. `trizone.data_tools.backfill` does the work.
 """
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import signal

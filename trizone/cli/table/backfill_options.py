@@ -1,7 +1,5 @@
 """The options of `trizone table backfill` and `trizone table undo-backfill`."""
 
-from __future__ import annotations
-
 import argparse
 from pathlib import Path
 

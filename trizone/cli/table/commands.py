@@ -1,7 +1,5 @@
 """The options of `trizone table`. Only the chosen action is imported, from the module of its feature."""
 
-from __future__ import annotations
-
 import argparse
 import time
 

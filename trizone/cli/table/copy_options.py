@@ -1,7 +1,5 @@
 """Defines `trizone table copy`, and passes its options to `trizone.data_tools.loading.copying`."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import signal

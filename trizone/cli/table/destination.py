@@ -1,7 +1,5 @@
 """The destination of a command that writes items in bulk: its options, and the client for it."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Defines `trizone table export` and `trizone table import`. `trizone.data_tools.loading` does the work."""
 
-from __future__ import annotations
-
 import argparse
 from pathlib import Path
 from typing import Final

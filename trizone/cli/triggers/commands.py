@@ -3,8 +3,6 @@
 A *mapping* is Lambda's event source mapping, which connects a table's stream to a function.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Prints the batches, output and errors of a handler for `trizone trigger run`, with control characters escaped."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable
 from functools import partial

@@ -4,8 +4,6 @@ The local template says where each function's code is. The deployed stack suppli
 source mappings ("triggers") that connect their streams to the functions.
 """
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

@@ -4,8 +4,6 @@ A *mapping* is Lambda's event source mapping, which connects a table's stream to
 that currently delivers its records.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import time

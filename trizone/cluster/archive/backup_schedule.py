@@ -4,10 +4,8 @@ A backup is scheduled only if this record lists it. The list is in the order of 
 backup is the oldest. A command of release 0.6.0 drops the fields that it does not know, so those only add detail.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from typing import Final, Literal, TypeAlias
+from typing import Final, Literal
 
 import msgspec
 from msgspec.structs import replace
@@ -15,7 +13,7 @@ from msgspec.structs import replace
 from trizone.cluster.archive.catalog_copy import CatalogCopy
 from trizone.cluster.catalog.records import RecordKind
 
-RunState: TypeAlias = Literal["running", "done", "discarded"]
+type RunState = Literal["running", "done", "discarded"]
 
 
 class PartialRun(msgspec.Struct, frozen=True):

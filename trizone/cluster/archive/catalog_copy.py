@@ -6,8 +6,6 @@ table, unless it is *partial*. A *system backup* is made automatically when a ta
 that `expires`.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

@@ -8,8 +8,6 @@ the changes it restores the times from `first` to `until`. Times are millisecond
 Manifests and lists hold two copies of their content, of which one is enough.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Sequence
 from typing import Final

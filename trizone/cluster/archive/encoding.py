@@ -10,13 +10,11 @@ version (1 byte), CRC-32 (4, little-endian), zlib-compressed JSON. Either copy i
 In an encrypted run, each compressed block and the index is an envelope, and the checksums are those of the envelopes.
 """
 
-from __future__ import annotations
-
 import contextlib
 import struct
 import zlib
 from collections.abc import Iterator, Sequence
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 import msgspec
 from isal import isal_zlib
@@ -30,9 +28,9 @@ VERSION: Final = 1
 BLOCK_BYTES = 64 << 10
 _HEAD: Final = struct.Struct("<BI")
 
-ItemRow: TypeAlias = tuple[bytes, bytes]
+type ItemRow = tuple[bytes, bytes]
 """A row key and the item as `dynamo.codec` stores it."""
-ChangeRow: TypeAlias = tuple[bytes, int, bytes, bytes]
+type ChangeRow = tuple[bytes, int, bytes, bytes]
 """A row key, a time, and the stored item before (empty: none) and after (perhaps a tombstone)."""
 
 

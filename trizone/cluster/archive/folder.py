@@ -9,8 +9,6 @@ A *history* is one cluster's folder in the archive, and `root` is its name. A cl
 *forks*: it goes on in a new history, whose *parent* is the old one.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence

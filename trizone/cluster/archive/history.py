@@ -10,14 +10,12 @@ Times are milliseconds since the epoch. A parameter `keys` is a range of row key
 `Contents` are the table's encryption keys.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Iterator, Sequence
 from functools import partial
 from heapq import heappop, heappush
 from operator import attrgetter
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from trizone.cluster.archive.encoding import (
     CHANGES,
@@ -49,7 +47,7 @@ _BEFORE: Final = 2
 _AFTER: Final = 3
 """The places of the stored item before and after a change in a `ChangeRow`, which is (key, time, before, after)."""
 
-_ChangesByKey: TypeAlias = dict[bytes, ChangeRow]
+type _ChangesByKey = dict[bytes, ChangeRow]
 
 
 class PastItem(NamedTuple):

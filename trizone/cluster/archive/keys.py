@@ -5,11 +5,8 @@ service, which is a key file or a KMS server. Its `service` is the name of the s
 empty if unknown. A key that cannot be used raises ArchiveKeyError, so that it is never taken for a damaged archive.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import closing, contextmanager
-from typing import TypeAlias
 
 from trizone.cluster.archive.encoding import ArchiveKeyError
 from trizone.cluster.encryption.envelope import TableCipher
@@ -21,7 +18,7 @@ from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.settings import Settings, SettingsError
 from trizone.dynamo.table import TableKeys
 
-Unlock: TypeAlias = Callable[[TableKeys], Awaitable[TableCipher]]
+type Unlock = Callable[[TableKeys], Awaitable[TableCipher]]
 """Returns the cipher for a table's wrapped keys. Raises ArchiveKeyError."""
 
 

@@ -5,8 +5,6 @@ which ends with the first of them. If the catalog has gone back too, the cluster
 folder of its *parent*.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 from functools import partial

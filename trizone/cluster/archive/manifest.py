@@ -11,8 +11,6 @@ The table "at" a time includes the changes of that time. A snapshot is read from
 the live table, so it is exact only together with the changes made while it was read.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Callable, Sequence
 from itertools import accumulate, pairwise, takewhile

@@ -9,8 +9,6 @@ TIME-CREATED-RANDOM                a backup's manifest: its moment, and the end 
 TIME-NAME                          something that was retired at that time
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple
 

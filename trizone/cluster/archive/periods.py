@@ -1,7 +1,5 @@
 """Times and periods of the archive, in milliseconds since the epoch."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import UTC, datetime
 from typing import Final, NamedTuple

@@ -9,8 +9,6 @@
   while its encryption key is refused.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final, NamedTuple
 
 import msgspec

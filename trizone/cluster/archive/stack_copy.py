@@ -4,8 +4,6 @@ Stacks are rows of an internal table. Each current stack has one object in its c
 called a *history* and named by `root`.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -11,8 +11,6 @@ back, and are ahead of it by an *offset* from then on. No stored time is ever re
 A jump ahead alone means that time has passed. A jump back proves that the calendar was wrong, before it or after it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 

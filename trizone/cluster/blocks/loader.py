@@ -9,8 +9,6 @@ partition whose items an index gets, or 0 for the job that fills a table.
 as work.
 """
 
-from __future__ import annotations
-
 import asyncio
 from bisect import bisect_left
 from collections import deque

@@ -1,13 +1,11 @@
 """The rows of a block, and their bytes in requests and temporary files. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
-BlockRow: TypeAlias = tuple[bytes, int, bytes]
+type BlockRow = tuple[bytes, int, bytes]
 """A row key, the item's size in DynamoDB's bytes, and its canonical JSON."""
 
 _encoder: Final = msgspec.msgpack.Encoder()

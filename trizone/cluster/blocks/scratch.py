@@ -1,7 +1,5 @@
 """Temporary files for sorting. They have no name, so they vanish with their process, however it ends."""
 
-from __future__ import annotations
-
 import errno
 import logging
 import os

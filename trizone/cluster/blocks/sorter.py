@@ -8,8 +8,6 @@ Restores, imports and index backfills use it. A row is a tuple (row key, item si
 yield to clients: `rest` pauses while they are active, and `begin` keeps a wait for the disk from counting as work.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import deque
 from collections.abc import AsyncIterator, Iterator, Sequence

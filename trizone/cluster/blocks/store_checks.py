@@ -4,8 +4,6 @@ A *store* holds one replica's rows on its node's disk. A node repairs any damage
 until the checks have ended. The *scrub* is the node's periodic check of all its stores.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Final

@@ -1,7 +1,5 @@
 """The catalog record of the past events that an operator has acknowledged, so that the status only notes them."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from trizone.cluster.catalog.records import RecordKind

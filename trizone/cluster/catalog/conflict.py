@@ -1,7 +1,5 @@
 """The error of a failed compare-and-set on a catalog record."""
 
-from __future__ import annotations
-
 from trizone.dynamo.errors import ApiError
 
 

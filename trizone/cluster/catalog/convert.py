@@ -2,8 +2,6 @@
 `storagenode.replicas.appends`.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 
 from trizone.cluster.catalog.records import CatalogRecord

@@ -5,8 +5,6 @@ change lists the tables that it affects as *copied*. Such a table builds nothing
 checked its history, or an operator has accepted the loss.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from trizone.cluster.catalog.records import RecordKind, Records

@@ -1,7 +1,5 @@
 """Finds the Kinesis destinations that have changes to deliver, also disabled ones and those of deleted tables. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Serializes the whole catalog again and again, at little more than the cost of a copy."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

@@ -6,17 +6,15 @@ leader writes on a *branch* of its own, and notes where the earlier ones have en
 at 20, so the catalog does not *cover* the node's copy.
 """
 
-from __future__ import annotations
-
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
 from trizone.cluster.catalog.records import RecordKind
 
-Version: TypeAlias = tuple[int, int]
+type Version = tuple[int, int]
 """A catalog's epoch and version."""
-Ends: TypeAlias = dict[int, Version]
+type Ends = dict[int, Version]
 """The last version of each branch. Branch 0 is all that came before the first record."""
 
 UNRECORDED: Final = "original"

@@ -1,16 +1,14 @@
 """Jobs: the catalog records of long tasks, such as an index backfill. They outlive the processes that work on them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from typing import Literal, TypeAlias
+from typing import Literal
 
 import msgspec
 from msgspec.structs import replace
 
 from trizone.cluster.catalog.records import RecordKind
 
-JobState: TypeAlias = Literal["RUNNING", "COMPLETED", "FAILED", "CANCELLED"]
+type JobState = Literal["RUNNING", "COMPLETED", "FAILED", "CANCELLED"]
 
 ENDED_JOBS_MAX = 200
 """How many ended jobs of each kind the catalog keeps."""

@@ -3,8 +3,6 @@
 As in AWS Lambda, a mapping sends a table's stream to a function. Its *consumer* is the code that delivers the records.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from trizone.cluster.catalog.records import RecordKind, Records

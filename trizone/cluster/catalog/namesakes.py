@@ -1,7 +1,5 @@
 """The catalog's record of storage nodes that share a name, although neither has replaced the other's disk."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from trizone.cluster.catalog.records import RecordKind

@@ -5,8 +5,6 @@ writes into this record what it wants, and storage nodes carry that out. So an *
 a field of the record. A *learner* receives the log but does not vote yet.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import IntEnum, StrEnum
 

@@ -9,8 +9,6 @@ version, so a query's function must be defined at module level and depend on the
 passed too, and is scanned every time.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Hashable, Iterable, Mapping
 from typing import Any, NamedTuple

@@ -6,11 +6,9 @@ reads it with `BACKUPS.get(topology.records, record_id)`. Changes go through aut
 The catalog stores and distributes the bodies as opaque JSON, so a process carries kinds that it does not know.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import TypeAlias, cast
+from typing import cast
 
 import msgspec
 
@@ -26,7 +24,7 @@ class CatalogRecord:
     """Caches the decoded value after its first use. It is a list of at most one, because the record is frozen."""
 
 
-Records: TypeAlias = Mapping[str, Mapping[str, CatalogRecord]]
+type Records = Mapping[str, Mapping[str, CatalogRecord]]
 """All records, by kind and then by id. The mapping of a kind keeps its identity until one of its records changes."""
 
 

@@ -4,8 +4,6 @@ As in AWS Application Auto Scaling, a *target* is the read or write capacity of 
 minimum and a maximum. Policies change the capacity within the bounds, and scheduled actions change the bounds.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from trizone.cluster.catalog.records import RecordKind

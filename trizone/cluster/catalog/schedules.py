@@ -7,8 +7,6 @@ second Friday.
 Sources: "Scheduled scaling" in Application Auto Scaling's user guide, and EventBridge's dialect of cron.
 """
 
-from __future__ import annotations
-
 import re
 from calendar import monthrange
 from collections.abc import Callable, Iterator
@@ -30,7 +28,7 @@ _SUNDAY, _SATURDAY = 1, 7
 _REPEATED_MAX: Final = timedelta(hours=2)
 """While daylight saving repeats local times, later ones have passed already. A backward search starts so much later."""
 
-_Days = Callable[[list[int]], list[int]]
+type _Days = Callable[[list[int]], list[int]]
 """From the weekday of each day of a month to the days that match."""
 
 

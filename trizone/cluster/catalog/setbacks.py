@@ -5,8 +5,6 @@ beside it. A different id in the catalog means that this progress belongs to the
 equality, because the catalog can go back too.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

@@ -5,8 +5,6 @@ regions. Each definition has a membership entry for every region in `replicas`. 
 with the later `since` wins. The states in `PRESENT` are those of a current member.
 """
 
-from __future__ import annotations
-
 from trizone.dynamo.regions import OWN, PRESENT, is_same_table, replica_of, with_entries
 from trizone.dynamo.table import RegionReplica, Table
 

@@ -1,7 +1,5 @@
 """The throttling policy's record in the catalog."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from trizone.cluster.catalog.records import RecordKind

@@ -4,8 +4,6 @@ Three regions order the writes of such a global table through a replicated log, 
 journal and votes, but has no table.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from trizone.cluster.catalog.records import RecordKind

@@ -6,8 +6,6 @@ that the caller has written, which proves that both have the same archive. With 
 backups move. An empty request only asks for the time.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Iterable

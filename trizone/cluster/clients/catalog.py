@@ -8,8 +8,6 @@ and a request with that version asks for the whole catalog. An update also names
 support. If this one is too old for it, `refused` raises.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Iterable

@@ -1,7 +1,5 @@
 """The calls to auto-admin that change tables and records."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """Changes catalog records through auto-admin, by compare-and-set."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

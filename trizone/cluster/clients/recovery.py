@@ -4,8 +4,6 @@ Any member of auto-admin answers (`autoadmin/recovery/calls.py`), because there 
 catalog, so the same call resumes after an interruption.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final, Literal

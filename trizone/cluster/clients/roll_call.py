@@ -4,8 +4,6 @@ A restarted storage node makes the same call to learn whether its log has lost d
 (`storagenode/replicas/roll_call.py`). `autoadmin/node_attester.py` answers both.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 from typing import Final

@@ -5,8 +5,6 @@ and a right child at such a key. `table` may also be the table that holds an ind
 Its keys may have several attributes each, or for a vector index none at all.
 """
 
-from __future__ import annotations
-
 from base64 import b64encode
 from collections.abc import Mapping, Sequence
 from typing import Any

@@ -4,8 +4,6 @@ The command runs a survey itself, or has a router run it. Nodes report their own
 catalog stand in while auto-admin has no leader, so a survey also works in an outage.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Iterable, Sequence
 

@@ -5,8 +5,6 @@ a position for each shard, where delivery goes on. A listed shard's `head` is th
 `FINISHED` if it is closed. Positions are texts that compare with the records' sequence numbers.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

@@ -8,8 +8,6 @@ The tasks nest: `run` watches the mapping, `_serve_each_version` starts over whe
 competes for the lease, and `_ShardScheduler` starts the workers.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

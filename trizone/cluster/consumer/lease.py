@@ -11,8 +11,6 @@ consumers from calling the function together: an owner makes no call later than 
 save.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

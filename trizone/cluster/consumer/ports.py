@@ -5,8 +5,6 @@ for one, gives it the stream and stores its progress. The `Sink` takes its batch
 a sequence number, `OLDEST` or `FINISHED`. A *lane* is one of the concurrent deliveries within a shard.
 """
 
-from __future__ import annotations
-
 from typing import Final, Protocol
 
 import msgspec

@@ -4,8 +4,6 @@ A consumer delivers a table's stream to a function. Its `Host` (ports.py, which 
 and stores the progress. `RemoteHost` is the consumer's side, and `answer` the router's.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 import msgspec

@@ -9,8 +9,6 @@ round. With a *tumbling window*, in which the function passes a state from batch
 window's first record until the window closes, so a takeover repeats that window.
 """
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 from itertools import chain, islice, takewhile

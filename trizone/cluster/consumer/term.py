@@ -6,8 +6,6 @@ the `Host`, filters them and delivers them to the `Sink`, all through that objec
 record is *over* once it is handled, filtered out or given up.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field

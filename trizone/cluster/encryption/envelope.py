@@ -9,8 +9,6 @@ random, since positions repeat in replaced log entries and in sibling partitions
 nonces per key, so each cipher draws a salt of its own, and a new one after `USES_MAX` envelopes.
 """
 
-from __future__ import annotations
-
 import hmac
 import struct
 from collections.abc import Generator, Iterable, Mapping

@@ -6,8 +6,6 @@ It is TOML: `format`, a `checksum` of all ids and versions, and one `[[keys]]` t
 in base64. Keys and versions are only ever added. A wrapped data key has the format of `security.secrets`.
 """
 
-from __future__ import annotations
-
 import base64
 import fcntl
 import os
@@ -54,7 +52,7 @@ class MasterKey(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     ]
 
 
-MasterKeys = tuple[MasterKey, ...]
+type MasterKeys = tuple[MasterKey, ...]
 
 
 class _KeyFile(msgspec.Struct, forbid_unknown_fields=True):

@@ -8,8 +8,6 @@ The service may *refuse* a key, as when it is disabled, or be *unreachable*, whi
 *check* a table's keys is to have the service unwrap them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Collection

@@ -4,8 +4,6 @@
 key_file.py and kms.py implement the interface.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final, Protocol
 

@@ -1,7 +1,5 @@
 """The names of KMS keys, and DynamoDB's texts for keys that it cannot use (DDB-TABLE-325, 331 to 335). Pure."""
 
-from __future__ import annotations
-
 from hashlib import sha1
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The key service behind `kms_endpoint`: DescribeKey, Encrypt and Decrypt of the AWS KMS API."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from collections.abc import Mapping
 from typing import Any, Final

@@ -5,8 +5,6 @@ passes every new state to a listener for the other kinds. When the connection to
 (autoadmin/fault_controller.py) ends, all faults end in this process.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import closing, suppress

@@ -6,9 +6,7 @@ name that a client keeps renewing, so that its faults end when it dies. The *sup
 and suspends nodes for the controller.
 """
 
-from __future__ import annotations
-
-from typing import Any, Final, Literal, TypeAlias
+from typing import Any, Final, Literal
 
 import msgspec
 
@@ -141,7 +139,7 @@ class CancelTransition(msgspec.Struct, frozen=True, tag=True):
     request_id: str
 
 
-FaultAction: TypeAlias = (
+type FaultAction = (
     AddFault | CheckFault | RenewLease | ListFaults | ClearFaults | CountHit | BeginTransition | CancelTransition
 )
 

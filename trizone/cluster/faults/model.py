@@ -5,8 +5,6 @@ takes, `_OPTION_HELP` says what they mean, and `fault_from` validates a user's i
 that a fault has affected. A client may tie its faults to a *lease* that it renews, so that they end when it dies.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Annotated, Any, Final, Literal, NamedTuple
 
@@ -30,8 +28,8 @@ DEFAULT_SHARE: Final = 0.1
 DEFAULT_PERIOD_S: Final = 0.5
 """A slow node runs for its share of each period. These stalls are too short to start an election."""
 
-_Name = Annotated[str, Meta(min_length=1, max_length=4096)]
-_Count = Annotated[int, Meta(ge=1, le=10**9)]
+type _Name = Annotated[str, Meta(min_length=1, max_length=4096)]
+type _Count = Annotated[int, Meta(ge=1, le=10**9)]
 
 
 class Fault(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):

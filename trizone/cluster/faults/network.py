@@ -7,8 +7,6 @@ The caller's end enforces both directions, because only it knows both parties. A
 stays open and holds its messages until the link is back or its owner gives up.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection
 from typing import Final

@@ -5,8 +5,6 @@ adds its own latency. The calling end asks how much that is, and adds what is mi
 takes the greater of the two latencies, half of it in each direction.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable

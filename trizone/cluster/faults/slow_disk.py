@@ -4,8 +4,6 @@ A durable node's syncs wait on their own threads. An ephemeral node has neither 
 each flush waits on the event loop.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable

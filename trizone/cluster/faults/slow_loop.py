@@ -1,7 +1,5 @@
 """Enforces the fault slow-node: it blocks the event loop at intervals, as a machine does that is short of CPU time."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Sequence

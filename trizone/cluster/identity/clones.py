@@ -5,8 +5,6 @@ they call the former one. If that answers, the newcomer is a clone. Otherwise it
 call (`replication/roll_call.py`) retires the former run as soon as it accepts the new one.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

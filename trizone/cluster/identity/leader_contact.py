@@ -1,7 +1,5 @@
 """What a process has heard from the leader of the auto-admin that its settings name."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Shares a question to another process among the callers whose admission waits for its answer."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Hashable, Iterable
 from functools import partial

@@ -1,7 +1,5 @@
 """Logs the refusals that a process makes or gets, and keeps the recent ones for the status."""
 
-from __future__ import annotations
-
 import logging
 from dataclasses import dataclass
 from typing import Final

@@ -3,8 +3,6 @@
 A refusal's text names both processes and the remedy, so that each of them can log and show it unchanged.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from enum import StrEnum
 from operator import attrgetter

@@ -4,8 +4,6 @@ A subfolder works where the data directory is a mount point. It gets its final n
 finishes a move that a crash has interrupted.
 """
 
-from __future__ import annotations
-
 from itertools import count
 from typing import Final
 

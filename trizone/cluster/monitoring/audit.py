@@ -1,7 +1,5 @@
 """The audit log: one line for each administrative change or refused attempt, and the latest of them in memory."""
 
-from __future__ import annotations
-
 import logging
 from collections import deque
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Announces the expiry of the certificates that a process has loaded: in its metrics, its log and the status."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import Final, Protocol

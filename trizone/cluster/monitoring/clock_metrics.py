@@ -4,8 +4,6 @@ Each process's `TimeKeeper` compares its clock with those of the region's zones.
 the process deletes nothing by age, such as expired items.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from prometheus_client.core import GaugeMetricFamily

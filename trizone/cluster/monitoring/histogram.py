@@ -1,7 +1,5 @@
 """A histogram that costs one addition and one bisection per value. The Prometheus family is built on scrape."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """The hot keys of a table, as a router's admin route returns them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

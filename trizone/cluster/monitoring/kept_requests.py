@@ -7,10 +7,8 @@ Each router answers only for itself. A client reads `ROUTERS_PATH` to learn who 
 answered. Routers may share an address, so a query names those that the client has `seen`, and they answer it briefly.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import Annotated, Final, Literal, TypeAlias
+from typing import Annotated, Final, Literal
 from urllib.parse import parse_qsl, quote, urlencode
 
 import msgspec
@@ -24,7 +22,7 @@ REQUESTS_PATH: Final = PATH + "requests"
 AUDIT_PATH: Final = PATH + "audit"
 SLOW_S: Final = 0.25
 """A request that takes this long is kept. A failover delays requests by about twice as much."""
-KeptKind: TypeAlias = Literal["server error", "slow", "client error", "shed"]
+type KeptKind = Literal["server error", "slow", "client error", "shed"]
 WEIGHTS_MAX: Final[dict[KeptKind, int]] = {"server error": 2_000, "slow": 2_000, "client error": 1_000, "shed": 1_000}
 """Each kind has its own room, so that a flood of one displaces no other. Shed requests were throttled, or refused for
 overload."""

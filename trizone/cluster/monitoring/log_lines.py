@@ -1,7 +1,5 @@
 """The log of a process: structured lines that carry the request's id."""
 
-from __future__ import annotations
-
 import logging
 import re
 import sys

@@ -5,8 +5,6 @@ that several routers can be watched through one address. A *cursor* is the name 
 requests that it had recorded. Memory is bounded by *weight*: an ordinary record weighs 1, and a large one more.
 """
 
-from __future__ import annotations
-
 import re
 from collections import deque
 from collections.abc import Callable, Iterator

@@ -3,8 +3,6 @@
 Under overload every request may be slow, and logging them all would add to the load.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """Every process's monitoring server: GET /metrics, /healthz and /readyz."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Collection

@@ -3,13 +3,11 @@
 The router copies the counters of its metrics once per step, so requests pay nothing for this history.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable
 from operator import sub
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
@@ -17,7 +15,7 @@ PATH: Final = "/trizone/traffic"
 STEP_S: Final = 5
 STEPS_KEPT: Final = 60
 ERROR_KINDS: Final = ("Server errors", "Throttled", "Other client errors")
-Counts: TypeAlias = list[int]
+type Counts = list[int]
 """Numbers of item requests: one for each of `ERROR_KINDS`, then one for each bucket of a latency `Histogram`."""
 
 

@@ -5,10 +5,8 @@ records into a bounded ring only while this feed is `watched`, that is, shortly 
 this feed answers with a page of the other one. Units are DynamoDB's capacity units.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import Final, Literal, TypeAlias
+from typing import Final, Literal
 
 import msgspec
 
@@ -21,7 +19,7 @@ from trizone.dynamo.values import Item
 PATH: Final = request_feed.PATH + "usage."
 WEIGHT_MAX: Final = 40_000
 """The ring's capacity. A request weighs 1, and so does each of its tables and keys. Each takes about a kilobyte."""
-AccessKind: TypeAlias = Literal["get", "query", "scan", "write"]
+type AccessKind = Literal["get", "query", "scan", "write"]
 
 
 class KeyAccess(msgspec.Struct, omit_defaults=True):

@@ -1,7 +1,5 @@
 """The address that a process advertises, which may differ from its listen address."""
 
-from __future__ import annotations
-
 import socket
 
 EVERYWHERE = ("0.0.0.0", "[::]")

@@ -1,7 +1,5 @@
 """The asynchronous client of an AWS API: Lambda, Kinesis, KMS, or a Trizone router. Its callers decide on retries."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Mapping
 from typing import Any

@@ -3,8 +3,6 @@
 `cluster/identity/` fills in envelopes and checks them. Releases up to 0.5.0 send none, and ignore those they get.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

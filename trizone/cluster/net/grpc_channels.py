@@ -6,8 +6,6 @@ and the old one keeps its running calls. A failing name server therefore closes 
 stays in use.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ipaddress
 from collections.abc import Callable, Iterator

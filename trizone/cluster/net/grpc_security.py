@@ -6,8 +6,6 @@ TLS, a certificate names the process's *role*, such as router, which decides wha
 `CallerCredentials` for outgoing calls and `Gate` for incoming ones.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Callable, Iterable

@@ -8,13 +8,11 @@ A stream within one machine uses a cheaper Unix socket (local_streams.py). The c
 shared token and by the role in the caller's certificate. The service then checks the call's envelope.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable
 from dataclasses import replace
 from functools import partial
-from typing import Any, TypeAlias
+from typing import Any
 from weakref import WeakSet
 
 from trizone.cluster.net.grpc_security import (
@@ -102,7 +100,7 @@ _SERVER_OPTIONS = [
     ("grpc.http2.max_ping_strikes", 0),
 ]
 
-_Call: TypeAlias = "aio.StreamStreamCall[bytes, bytes]"
+type _Call = aio.StreamStreamCall[bytes, bytes]
 
 
 def _cancelled_by_caller() -> bool:

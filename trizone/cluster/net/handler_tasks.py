@@ -1,7 +1,5 @@
 """Runs the handlers of a server, for both the gRPC transport and the in-process one."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Coroutine

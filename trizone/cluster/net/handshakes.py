@@ -3,8 +3,6 @@
 A connection that ends before its first byte is no failure: load balancers check a port in that way.
 """
 
-from __future__ import annotations
-
 import logging
 import ssl
 from collections.abc import Callable

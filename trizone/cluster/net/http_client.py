@@ -1,7 +1,5 @@
 """An HTTP/1.1 client on the event loop. A request that waits holds a connection, but no thread."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import ssl

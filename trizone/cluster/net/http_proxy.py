@@ -3,8 +3,6 @@
 It reads the variables as obstore does (hyper-util, matcher.rs), so that all requests to a bucket take the same way.
 """
 
-from __future__ import annotations
-
 import os
 from base64 import b64encode
 from contextlib import suppress

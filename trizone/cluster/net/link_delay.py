@@ -5,8 +5,6 @@ to a round trip to each write. There it *pipelines* instead: it sends the next b
 See docs/developing/decisions/0042-slow-links.md.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Final
 

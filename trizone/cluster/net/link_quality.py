@@ -5,8 +5,6 @@ breaking although the other process runs. Its *transfer time* is what `PROBE_BYT
 delay that every message has.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from enum import StrEnum
 from statistics import median_low

@@ -1,7 +1,5 @@
 """Listening TCP sockets: binding with a precise error, and accepting connections in batches."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import errno

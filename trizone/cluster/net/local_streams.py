@@ -7,8 +7,6 @@ another namespace or machine the connection fails, and the stream falls back to 
 abstract sockets.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import socket

@@ -3,8 +3,6 @@
 A `MemoryNetwork` is the wire, and each service has a `MemoryTransport` on it, as each process has its own sockets.
 """
 
-from __future__ import annotations
-
 import asyncio
 import errno
 from collections import deque

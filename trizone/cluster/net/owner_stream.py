@@ -7,8 +7,6 @@ The owner greets a new stream and then sends a sign of life at intervals, each a
 closes the stream. Both ends batch what they send by concatenation, so it must be protobuf messages of repeated fields.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Sequence

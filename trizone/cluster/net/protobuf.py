@@ -4,8 +4,6 @@ The library copies a message that it puts into another one, and copies it again 
 that took as long as reading it. The form: https://protobuf.dev/programming-guides/encoding/.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 
 _BYTES = 2

@@ -1,7 +1,5 @@
 """Batches a stream's outgoing messages and sends them in the next iteration of the event loop."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Sequence

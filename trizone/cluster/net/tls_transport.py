@@ -5,8 +5,6 @@ then report nothing as unsent. A client that reads slowly would hold memory that
 this wrapper queues the data itself, passes it on in small parts, and includes its queue in `get_write_buffer_size`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections import deque

@@ -4,12 +4,10 @@ Real services use `cluster.net.grpc_transport`, `trizone.Cluster` uses `cluster.
 has its own. An address is "host:port". A method is "Service/Method".
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from typing import NamedTuple, Protocol, TypeAlias
+from typing import NamedTuple, Protocol
 
 from trizone.cluster.net.envelope import ANY_PEER, Envelope
 
@@ -72,8 +70,8 @@ class Stream(Protocol):
         ...
 
 
-UnaryHandler: TypeAlias = Callable[[bytes], Awaitable[bytes]]
-StreamHandler: TypeAlias = Callable[[Stream], Awaitable[None]]
+type UnaryHandler = Callable[[bytes], Awaitable[bytes]]
+type StreamHandler = Callable[[Stream], Awaitable[None]]
 """Serves one stream; the stream is closed when it returns or raises."""
 
 

@@ -1,7 +1,5 @@
 """The TLS context with which Trizone calls HTTPS servers."""
 
-from __future__ import annotations
-
 import os
 import ssl
 from contextlib import suppress

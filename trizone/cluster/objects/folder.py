@@ -1,7 +1,5 @@
 """A folder as an object store. It syncs what it writes, and follows no link out of the folder."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import errno

@@ -4,8 +4,6 @@ It wraps the library obstore, and translates its errors. Only listings are Trizo
 *segments* are its parts between slashes.
 """
 
-from __future__ import annotations
-
 import contextlib
 import re
 from collections.abc import AsyncIterator, Iterator

@@ -3,8 +3,6 @@
 Only a document's code and message are repeated. Its other elements may quote the request's credentials.
 """
 
-from __future__ import annotations
-
 import html
 import re
 

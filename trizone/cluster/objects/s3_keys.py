@@ -4,8 +4,6 @@
 too, but never reveals them. So this asks the same sources in the same order (object_store, builder.rs).
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

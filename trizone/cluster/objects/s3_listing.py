@@ -4,8 +4,6 @@ obstore cannot do this. It takes any well-formed XML for a last page, even an er
 anywhere in the folder. Callers delete what a listing does not protect, and import only what it names.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from collections.abc import AsyncGenerator

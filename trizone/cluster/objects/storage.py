@@ -4,8 +4,6 @@ The *archive* is the cluster's own store for backups, at a file:// or s3:// URL.
 exports and imports. They are at `s3_endpoint`, or without one they are folders inside a file:// archive.
 """
 
-from __future__ import annotations
-
 from functools import cached_property
 from pathlib import Path
 from typing import Protocol

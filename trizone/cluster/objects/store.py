@@ -1,7 +1,5 @@
 """The object store interface. Objects are written whole, so writers keep them to a few megabytes."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from typing import NamedTuple, Protocol, runtime_checkable
 

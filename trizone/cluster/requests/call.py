@@ -5,10 +5,6 @@ by the table of operations in kinds.py. An *internal* table holds the cluster's 
 transactions. A partition that has split is *sealed*: its children own its keys, and it keeps only its past changes.
 """
 
-from __future__ import annotations
-
-from typing import TypeAlias
-
 import msgspec
 
 from trizone.cluster.catalog.topology import Partition
@@ -18,7 +14,7 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Table
 
-NodeOperation: TypeAlias = (
+type NodeOperation = (
     storage_pb2.Get
     | storage_pb2.Gets
     | PlainPut

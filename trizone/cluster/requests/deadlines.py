@@ -7,8 +7,6 @@ A write whose client has gone could land on top of a newer one. So the executor 
 moment before each sending.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from math import inf
 

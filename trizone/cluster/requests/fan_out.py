@@ -1,7 +1,5 @@
 """Asks every partition of a key range once, also while partitions split."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 

@@ -5,9 +5,7 @@ latest replies to calls of the same *pattern*: the table, the operation, and whe
 without a limit needs no such evidence, since the first burst of them could fill the link for seconds.
 """
 
-from __future__ import annotations
-
-from typing import Final, TypeAlias
+from typing import Final
 
 from trizone.cluster.requests.call import Call
 from trizone.cluster.wire import storage_pb2
@@ -22,7 +20,7 @@ PATTERNS_MAX: Final = 1024
 _SHARED_PREFIX_BYTES: Final = 8
 """Row keys begin with the hash of the partition key, so both ends of a query's range share these. A scan's do not."""
 
-_Pattern: TypeAlias = tuple[int, type, bool]
+type _Pattern = tuple[int, type, bool]
 
 
 class LargeReplies:

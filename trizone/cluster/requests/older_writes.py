@@ -4,8 +4,6 @@ Such writes now travel as one `Writes` message. Until all processes support `Fea
 `Transact` or `Batch` instead (`older_message`), and a new node may get an old router's `WriteGroup` (`requests_of`).
 """
 
-from __future__ import annotations
-
 from trizone.cluster.wire import storage_pb2
 
 

@@ -4,11 +4,9 @@ A position is a row key, so it stays valid whatever happens to the partitions. C
 reader in the router, which fills one response from several partitions.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Callable
-from typing import Final, NamedTuple, Protocol, TypeAlias
+from typing import Final, NamedTuple, Protocol
 
 from trizone.cluster.catalog.topology import Partition, Topology
 from trizone.cluster.failures import error_of
@@ -23,7 +21,7 @@ from trizone.dynamo.table import Table
 STALE_PAUSES_S: Final = (0.0, 0.05, 0.1, 0.2, 0.4, 0.8)
 """The pauses before a page is asked for again after a change of the table. The executor mostly knows it at once."""
 
-RequestFor: TypeAlias = Callable[[KeyRange], storage_pb2.Query | storage_pb2.ReadRange | storage_pb2.Statistics]
+type RequestFor = Callable[[KeyRange], storage_pb2.Query | storage_pb2.ReadRange | storage_pb2.Statistics]
 """Makes the request for a page of the given keys, which all lie in one partition."""
 
 

@@ -5,8 +5,6 @@ refuses a request, so requests reach them even while auto-admin is down. *Sealed
 split: it then serves only reads of its past changes. A call's `partition` is an id, or 0 if it is routed by its key.
 """
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from trizone.cluster.catalog.recoveries import AHEAD

@@ -1,7 +1,5 @@
 """The executor's record of a call in flight."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from trizone.cluster.catalog.topology import Partition

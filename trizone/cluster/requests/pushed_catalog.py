@@ -1,7 +1,5 @@
 """The executor's view of the catalog in a process that gets each change without asking."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Final

@@ -3,8 +3,6 @@
 Each partition has a token bucket of its own, so one without a leader delays no other's retries.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 TOKENS_PER_SECOND: Final = 2_000

@@ -17,12 +17,10 @@ are accepted for a while. A `log_only` replica votes but has no items. An *impai
 with a slow disk.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sized
 from dataclasses import dataclass
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 import msgspec
 
@@ -82,7 +80,7 @@ class Fail:
     error: ApiError
 
 
-Next: TypeAlias = Retry | AwaitCatalog | Fail
+type Next = Retry | AwaitCatalog | Fail
 
 
 class RetryCounts(msgspec.Struct, kw_only=True):

@@ -13,8 +13,6 @@ Over gRPC, a node reads one message of a stream in every second turn of its even
 messages would pile up. So a few unanswered messages are followed by a ping, and then by nothing until one is answered.
 """
 
-from __future__ import annotations
-
 from math import inf
 
 from trizone.cluster.net.link_delay import LinkDelay

@@ -7,8 +7,6 @@ routing.py makes these decisions, and this module holds their state. A *full* re
 one. Nodes are given by id, and 0 means unknown.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Tells from a node's reply whether a stream's reader has lost records. Routers and nodes must agree on that."""
 
-from __future__ import annotations
-
 from trizone.cluster.wire import storage_pb2
 
 

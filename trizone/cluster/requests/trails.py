@@ -7,8 +7,6 @@ A *call* goes to one partition, and each sending of it is an *attempt*. The para
 of a call. Its `resent_at` is the start of the current retry, and 0 during the first attempt and between two.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from dataclasses import dataclass, field
 from enum import StrEnum

@@ -4,10 +4,8 @@ Concurrent writes to one partition are combined into one request, a *group* (gro
 row key, the item as JSON, and its size as DynamoDB counts it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
@@ -29,7 +27,7 @@ class PlainPut(msgspec.Struct, frozen=True):
         return storage_pb2.Put(key=self.key, item=self.item, size=self.size)
 
 
-ItemWrite: TypeAlias = PlainPut | storage_pb2.Put | storage_pb2.Update | storage_pb2.Delete | storage_pb2.Check
+type ItemWrite = PlainPut | storage_pb2.Put | storage_pb2.Update | storage_pb2.Delete | storage_pb2.Check
 
 
 def operation_of(action: storage_pb2.Action) -> ItemWrite:

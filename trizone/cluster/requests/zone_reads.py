@@ -4,8 +4,6 @@ The replica itself refuses a read if it is stale, impaired or being rebuilt. Thi
 failed nodes, so that few reads pay for an attempt in vain. Without a usable replica, routing.py chooses as usual.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

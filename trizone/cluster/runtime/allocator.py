@@ -1,7 +1,5 @@
 """Tunes glibc's malloc in a service's process."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Iterator

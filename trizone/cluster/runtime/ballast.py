@@ -1,7 +1,5 @@
 """A preallocated file whose space a process borrows for the few writes that must succeed on a full disk."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, nullcontext, suppress

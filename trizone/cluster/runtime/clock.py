@@ -4,8 +4,6 @@ A service does not rely on its machine's wall clock. It compares the clocks of t
 the *agreed time* (`trizone.cluster.timekeeping`). The simple clocks here compare nothing.
 """
 
-from __future__ import annotations
-
 import time
 from abc import ABC, abstractmethod
 from dataclasses import dataclass

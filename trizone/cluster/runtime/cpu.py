@@ -1,7 +1,5 @@
 """Measures how much CPU this process needs, and how much more it could get. Python code runs on one core at a time."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from typing import NamedTuple

@@ -5,8 +5,6 @@ folder. In a crash, the simulated disk loses exactly the unsynced changes. All c
 ones in threads.
 """
 
-from __future__ import annotations
-
 import errno
 from typing import NamedTuple, Protocol
 

@@ -4,8 +4,6 @@ With the setting `ephemeral`, a service never syncs, so its data survives a kill
 gets a marker file with the kernel's id of the current boot. A durable folder has no marker.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from trizone.cluster.runtime.files import read_file, replace_file

@@ -1,7 +1,5 @@
 """The interface through which services run blocking work outside the event loop."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

@@ -4,8 +4,6 @@ The methods of `Path` answer False for any error. A file that is unreadable for 
 made anew.
 """
 
-from __future__ import annotations
-
 import errno
 import stat
 from pathlib import Path

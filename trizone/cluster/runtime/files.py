@@ -1,7 +1,5 @@
 """Atomic replacement of small files: a crash leaves either the old or the new content."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 from trizone.cluster.runtime.disk import Disk

@@ -6,8 +6,6 @@ Published ports reach a container at an address other than loopback, and `docker
 exception is deliberately not a setting, so that no settings file can carry it to a server.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping
 from pathlib import Path

@@ -4,8 +4,6 @@ Such a cluster imports a feature when it is first used: through a `LazyMapping`,
 service in its own process loads all of that before it serves.
 """
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ Trizone parses LMDB's pages and its table of readers, which no release promises 
 healthy store would look damaged, and its node would discard it. So a process first tries both on a store of its own.
 """
 
-from __future__ import annotations
-
 import logging
 import tempfile
 from contextlib import closing

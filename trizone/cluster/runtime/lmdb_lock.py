@@ -1,7 +1,5 @@
 """LMDB's lock file. LMDB creates it sparse and writes it through a map, which raises SIGBUS on a full disk."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from typing import Final
 

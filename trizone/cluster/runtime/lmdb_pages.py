@@ -6,13 +6,11 @@ unused *gap*, and the nodes. A large value lies in a run of *overflow* pages, of
 Integers are in the machine's byte order.
 """
 
-from __future__ import annotations
-
 import struct
 from array import array
 from collections.abc import Callable
 from operator import gt, lt
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 META_PAGES: Final = 2
 HEADER_BYTES: Final = 24
@@ -35,7 +33,7 @@ _reference: Final = struct.Struct("=Q8xQ").unpack_from
 NODE_BYTES, REFERENCE_BYTES, _NUMBER_BYTES = 8, 24, 8
 _IN_OVERFLOW: Final = 1
 
-Read: TypeAlias = Callable[[int, int], bytes]
+type Read = Callable[[int, int], bytes]
 """Returns so many bytes from an offset, or fewer at the file's end."""
 
 

@@ -4,8 +4,6 @@ Each page is checked as it comes, and leaves a few bytes in memory. At the end t
 meta page, so that every page is either reached once or listed as free once. `lmdb_pages.py` describes the format.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from array import array

@@ -1,7 +1,5 @@
 """Implements `cluster.runtime.disk` on the local file system."""
 
-from __future__ import annotations
-
 import errno
 import os
 import shutil

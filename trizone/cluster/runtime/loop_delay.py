@@ -1,7 +1,5 @@
 """Measures event loop lag: how long requests wait while other work occupies the loop."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Iterable

@@ -4,8 +4,6 @@ Every job yields through a `TimeShare`: it works in short steps, and while clien
 `Pace` enforces the rate limits that settings name. Rebuilds and repairs follow only those, since they restore safety.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Final

@@ -1,7 +1,5 @@
 """The randomness interface. Services get random numbers only through it."""
 
-from __future__ import annotations
-
 import secrets
 from typing import Protocol
 

@@ -4,8 +4,6 @@ A process that was frozen, swapped out or busy has not read its peers' messages,
 Never use this for a lease, which must expire in real time.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 from trizone.cluster.runtime.clock import Clock

@@ -1,7 +1,5 @@
 """Notices that a process is *starved*: ready to run for most of the time, but seldom given a core."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

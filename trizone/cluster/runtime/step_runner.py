@@ -4,8 +4,6 @@ A computation, such as decoding a large request, is a generator, and a *step* ru
 one callback that runs steps for a few milliseconds. In the pause between two turns, other requests are served.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from typing import Any, Final

@@ -4,8 +4,6 @@ A computation is a generator that yields wherever it may be interrupted. The sam
 input, so the result and the order of errors do not depend on the size.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Iterable
 from typing import Final
 

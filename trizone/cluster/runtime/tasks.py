@@ -5,8 +5,6 @@ half changed, so its failure stops the process. A `restarting` task can begin af
 counted, and it runs again after a pause. Work whose caller waits for the outcome uses `start` instead.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

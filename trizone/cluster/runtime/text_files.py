@@ -1,7 +1,5 @@
 """Reads and decodes files that people edit, on any operating system, and words the errors in them."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 tomllib keeps no positions. So each candidate gets its line number as a suffix, and the text is parsed again.
 """
 
-from __future__ import annotations
-
 import re
 import tomllib
 from collections.abc import Iterator, Sequence

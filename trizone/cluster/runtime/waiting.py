@@ -1,7 +1,5 @@
 """Ways for a task to wait until another one has something for it."""
 
-from __future__ import annotations
-
 import asyncio
 
 

@@ -7,8 +7,6 @@ the caller's role on each call. The caller checks that the server has the role t
 cannot impersonate auto-admin.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import re

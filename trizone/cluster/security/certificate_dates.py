@@ -1,7 +1,5 @@
 """Reads the dates of certificates. Its import is slow, so only a process with TLS loads it."""
 
-from __future__ import annotations
-
 from cryptography import x509
 
 from trizone.cluster.security.expiry import CertificateLifetime

@@ -6,12 +6,9 @@ authorize it. A *session* is a temporary key, whose secret and user are encrypte
 Secrets are decrypted on first use and held only in memory.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import TypeAlias
 
 from trizone.cluster.catalog.topology import CatalogUser
 from trizone.cluster.security.secrets import TOKEN_PREFIX, Keyring, SecretError, Session, open_session
@@ -42,7 +39,7 @@ class KnownKey:
         return f"KnownKey({self.user.name}, {self.id})"
 
 
-Applicable: TypeAlias = tuple[tuple[Statement, ...], frozenset[str]]
+type Applicable = tuple[tuple[Statement, ...], frozenset[str]]
 
 
 def principal_context(name: str, account_id: str) -> dict[str, tuple[str, ...]]:

@@ -6,8 +6,6 @@ keys = { TRIZEXAMPLEEXAMPLE01 = "the secret" }
 policies = { read = '{"Version": "2012-10-17", "Statement": [...]}' }
 """
 
-from __future__ import annotations
-
 import os
 
 import msgspec

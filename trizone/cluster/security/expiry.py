@@ -1,7 +1,5 @@
 """Says when a certificate expires, and from when on its renewal is due. Pure."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Final, Literal, NamedTuple
 

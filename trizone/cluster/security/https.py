@@ -1,7 +1,5 @@
 """The HTTPS server certificate, reloaded when its files change."""
 
-from __future__ import annotations
-
 import codecs
 import logging
 import os

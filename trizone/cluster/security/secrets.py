@@ -8,8 +8,6 @@ A key file has one key per line, `trizone-key-1 BASE64`. The first key encrypts 
 key at the top.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import os

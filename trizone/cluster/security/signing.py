@@ -1,7 +1,5 @@
 """Signs outgoing requests with Signature Version 4."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from collections.abc import Mapping

@@ -7,8 +7,6 @@ The payload hash is always computed from the received body. As on DynamoDB, and 
 special meaning.
 """
 
-from __future__ import annotations
-
 import re
 from base64 import b64encode
 from calendar import timegm

@@ -3,8 +3,6 @@
 Invalid files never replace valid ones. At startup they cause a one-sentence error for the operator.
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Callable, Sequence

@@ -4,8 +4,6 @@ The units of 0.6.0 and older have the kernel kill a process for that call, and a
 cannot read its filter, so a child tries the call.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from functools import cache

@@ -1,7 +1,5 @@
 """File operations that differ between Linux and macOS: syncs, preallocation, pipes and mounts."""
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import fcntl

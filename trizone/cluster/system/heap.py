@@ -1,7 +1,5 @@
 """The controls of glibc's heap. `mallopt` and `malloc_trim` are None with other C libraries."""
 
-from __future__ import annotations
-
 import ctypes
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager

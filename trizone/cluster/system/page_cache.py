@@ -3,8 +3,6 @@
 It asks with `mincore`. Where a filter of system calls forbids that, it uses reads that must not wait instead.
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import mmap

@@ -4,8 +4,6 @@ On Linux a named socket is abstract. Elsewhere it is a file in a *claim* (claims
 keeps locked. An *idle* socket is bound but does not listen.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

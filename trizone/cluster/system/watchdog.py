@@ -5,8 +5,6 @@ handlers in C: one prints all threads' stacks, and `_exit` follows. SIGKILL woul
 first process of a container from inside.
 """
 
-from __future__ import annotations
-
 import asyncio
 import faulthandler
 import logging

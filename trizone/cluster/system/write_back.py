@@ -4,8 +4,6 @@ A sync queues all of them at once, and so does the kernel when they are old. The
 200 ms behind 100 MB.
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import math

@@ -8,8 +8,6 @@ Two artificial differences exist. A *shift* is an injected fault of this process
 time of a whole test cluster, through an `AdvancingClock`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

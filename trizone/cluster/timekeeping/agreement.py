@@ -7,8 +7,6 @@ Every time here is an *origin*: what a calendar showed when this process's boot 
 time passes, so readings of different moments can be compared.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from typing import Final, NamedTuple

@@ -5,8 +5,6 @@ the time on which the region's zones agree. `is_agreed` says that they agree now
 knows of any agreement. `waiting_s` is how long it has lacked a current one, without which it deletes nothing by age.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

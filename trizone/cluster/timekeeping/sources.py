@@ -1,7 +1,5 @@
 """Chooses the storage nodes whose wall clocks a process reads to find its region's time. Pure."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable
 from typing import Final

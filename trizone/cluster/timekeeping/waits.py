@@ -4,8 +4,6 @@
 which the region's zones agree, or has waited a few seconds for that in vain. So a wait for it needs no timeout.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

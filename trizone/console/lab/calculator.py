@@ -4,8 +4,6 @@ The design lab's cost page calls `estimate_of` with its form's values. They beco
 patterns named `READ` and `WRITE`, which `checked` evaluates as `trizone design check` would.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ Spreading the counter over several keys (*shards*) spreads its writes, but readi
 cluster.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Final, NamedTuple

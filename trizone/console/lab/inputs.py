@@ -1,7 +1,5 @@
 """Parses the numbers that users type into the design lab, and formats those that it shows."""
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple
 

@@ -4,9 +4,7 @@ A *design document* is the parsed form of a design file, which describes tables,
 The console's design lab builds one from each state of a form.
 """
 
-from __future__ import annotations
-
-from typing import Final, Literal, NamedTuple, TypeAlias
+from typing import Final, Literal, NamedTuple
 
 from trizone.console.model.actions import ApiAction, Json
 from trizone.console.model.cells import escape_invisible
@@ -21,7 +19,7 @@ from trizone.dynamo.definition.spec import TableSpec
 
 CACHED: Final = 128
 """The size of each LRU cache of the lab's results. They hold no sample items, so each has a few kilobytes."""
-Tone: TypeAlias = Literal["good", "warn", "bad"]
+type Tone = Literal["good", "warn", "bad"]
 
 
 class LoadView(NamedTuple):

@@ -5,8 +5,6 @@ Wherever an index is named, "" stands for the table itself, and `TRIAL_INDEX` fo
 out. An *entity* is a type of item, such as customer or order. *Sharding* spreads a partition key over several suffixes.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from heapq import nsmallest

@@ -6,8 +6,6 @@ the caller knows). *Sharding* appends one of several suffixes to a partition key
 id.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any, Final
 

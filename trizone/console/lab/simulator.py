@@ -5,8 +5,6 @@ The shop is the design lab's example (`shop.py`), and the *challenge* is an exer
 operation that serves it, and the cost), and *findings*, which are warnings of several kinds.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 from typing import NamedTuple
 

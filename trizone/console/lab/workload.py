@@ -5,8 +5,6 @@ form of a file for `trizone design`: a table, synthetic items (`entities`), and 
 In a read pattern, `given` lists the attributes that the caller knows, and the index "" is the table.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final

@@ -3,17 +3,15 @@
 The console carries an action out, and from the same object shows code that does the same, for the user to copy.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
-from typing import Any, TypeAlias
+from typing import Any
 
 from trizone.cluster.clients.commands import AdminCommand
 from trizone.cluster.faults.messages import ClearFaults
 from trizone.cluster.faults.model import Fault
 from trizone.dynamo.definition.spec import TableSpec
 
-Json: TypeAlias = dict[str, Any]
+type Json = dict[str, Any]
 
 
 @dataclass(frozen=True)
@@ -55,7 +53,7 @@ class CommandAction:
     request: Fault | ClearFaults | AdminCommand[Any] | CreateClusterBackup | DeleteClusterBackup
 
 
-Action: TypeAlias = ApiAction | CommandAction
+type Action = ApiAction | CommandAction
 
 
 @dataclass(frozen=True)

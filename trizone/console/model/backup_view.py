@@ -4,8 +4,6 @@ A *cluster backup* (or *group*) consists of one backup of each table, which cann
 an `action` is a button, and the page receives that string when it is clicked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property

@@ -4,8 +4,6 @@ Throttling has two switches: the cluster's mode, and the table's own, which over
 `HotKeys.refused` have a pair of (read, write) units a second for each *step* of `CAPACITY_STEP_SECONDS`, oldest first.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 

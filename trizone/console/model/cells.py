@@ -1,11 +1,9 @@
 """The cells of the console's tables, and how numbers, sizes and times read in them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from datetime import UTC, datetime
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
@@ -48,7 +46,7 @@ class GridCell(msgspec.Struct, frozen=True, omit_defaults=True):
     parts: tuple[GridCell, ...] = ()
 
 
-Cells: TypeAlias = Sequence[GridCell | str]
+type Cells = Sequence[GridCell | str]
 
 
 def lines(*parts: GridCell, style: str = "") -> GridCell:

@@ -1,7 +1,5 @@
 """The look of the charts that show the last five minutes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

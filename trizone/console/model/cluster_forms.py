@@ -5,8 +5,6 @@ list of rows for each repeatable group. It returns a `CommandAction`: the words 
 the request to send. In a row, a cell with an `action` is a button that sends that string to the page.
 """
 
-from __future__ import annotations
-
 import contextlib
 import sys
 from collections.abc import Mapping, Sequence

@@ -5,8 +5,6 @@ the processes that did not answer. A replica with the role "log" keeps only the 
 still catching up. An *impaired* node answers but works badly. *Auto-admin* is the control plane.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ An *entity type* is a kind of item, such as customer or order, which `EntityType
 that share a partition key. Here it is a list of positions in `DataModel.items`, and `at` is one such position.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from collections.abc import Collection, Hashable, Iterator, Sequence

@@ -5,8 +5,6 @@ form's `build` follow the order of its fields. A key is always the four values o
 mean on-demand capacity. The last argument of `ApiAction` is the table afterwards, which is shown as a template.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The requests that search and change items. Names and values always travel as placeholders."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

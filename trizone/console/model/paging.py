@@ -5,11 +5,9 @@ therefore take several requests, or end within a response; the next page then re
 already shown.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from typing import Final, TypeAlias
+from typing import Final
 
 from trizone.console.model.actions import ApiAction, Json
 from trizone.dynamo.values import Item
@@ -17,7 +15,7 @@ from trizone.dynamo.values import Item
 PAGE_ITEMS: Final = 25
 FILTERED_LIMIT: Final = 1_000
 PAGE_REQUESTS_MAX: Final = 50
-Send: TypeAlias = Callable[[ApiAction], Json]
+type Send = Callable[[ApiAction], Json]
 
 
 @dataclass(frozen=True)

@@ -5,8 +5,6 @@ the request touches. A part's *shape* is its expressions with ? for each value, 
 In a row, a cell with an `action` is a button; here that is the text which a click shows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime

@@ -4,8 +4,6 @@ An *entity type* is a kind of item in a table that holds several, such as custom
 attribute that names the type, or from key prefixes such as ORDER#.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Callable, Hashable, Sequence
 from typing import Final, NamedTuple

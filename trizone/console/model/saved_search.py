@@ -1,7 +1,5 @@
 """The search of the Items tab as the page's address keeps it. Anybody can write an address, so it holds no write."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

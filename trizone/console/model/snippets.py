@@ -3,8 +3,6 @@
 With `options.signed` the code relies on the user's own AWS credentials. Otherwise it has dummy ones.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import re

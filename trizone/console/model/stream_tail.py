@@ -4,8 +4,6 @@ The console's Stream tab calls `poll` regularly. The base class, `StreamReader`,
 position in each (`checkpoints`), and calls `_page` for each shard during `read`.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from trizone.console.model.actions import ApiAction, Json

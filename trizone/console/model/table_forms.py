@@ -6,8 +6,6 @@ and is empty for other tables. A *strong* table is strongly consistent across th
 *witness* that serves no items.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final

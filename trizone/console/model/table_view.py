@@ -3,8 +3,6 @@
 In a row, a cell with an `action` is a button, and the page receives that string when it is clicked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Final

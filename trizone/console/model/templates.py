@@ -1,7 +1,5 @@
 """A table as a CloudFormation template and as a Terraform configuration."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -5,8 +5,6 @@ list has a count for each of `ERROR_KINDS`, followed by one for each latency buc
 bounds, and a last bucket takes all slower requests.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from itertools import pairwise

@@ -5,8 +5,6 @@ Lambda's API. If its status could be read, it also has Trizone's own, such as La
 runs it. A cell with an `action` is a button that sends that string to the page.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final

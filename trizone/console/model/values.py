@@ -3,8 +3,6 @@
 *Typed* text is DynamoDB JSON, such as {"n": {"N": "1"}}. *Plain* text has bare values, such as {"n": 1}.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections import Counter

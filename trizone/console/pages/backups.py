@@ -4,8 +4,6 @@ A *cluster backup* (or *group*) consists of one backup of each table. A grid's b
 its subject: "Show NAME" or "Delete NAME" for a group, and "Restore ARN" or "Delete ARN" for a table's backup.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from trizone.console.cluster_backups import BackupReader

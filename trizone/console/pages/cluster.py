@@ -5,8 +5,6 @@ state at one moment, which the session's monitor caches. A *chip* is the small b
 Events are pairs of Unix time and text.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """Shows the code that does the same as an action."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Draws where the bytes on the nodes' disks are: on the Cluster page, and in a table's Disk tab."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

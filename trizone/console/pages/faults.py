@@ -1,7 +1,5 @@
 """Draws the Faults page, which injects, lists and clears faults, and shows their effect on live requests."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

@@ -4,8 +4,6 @@ A form has fields, and may have *groups* of fields that the user can add repeate
 such repetition is a *member*. `form.build` turns all the values into the action.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 

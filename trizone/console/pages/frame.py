@@ -1,7 +1,5 @@
 """What every page has: the top bar, the theme, a line for errors, and refreshes while it is visible."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final

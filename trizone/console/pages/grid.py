@@ -4,8 +4,6 @@
 string. The text `empty` is shown while there are no entries.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ Requests have the same *shape* if they differ only in their values. `frame.live(
 thread, and calls `show` whenever it returns a new object. It shows a ValueError as the page's error message.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from nicegui import ui

@@ -1,7 +1,5 @@
 """Maps URLs to the console's pages. Those that need `trizone.data_tools.design` are imported when first opened."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """Asks for an access key when the cluster enforces authentication."""
 
-from __future__ import annotations
-
 import asyncio
 
 from nicegui import ui

@@ -1,7 +1,5 @@
 """The list of tables."""
 
-from __future__ import annotations
-
 from trizone.console.model import forms
 from trizone.console.model.actions import ApiAction
 from trizone.console.model.cells import UNKNOWN, Cells, table_link

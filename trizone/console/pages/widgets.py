@@ -1,7 +1,5 @@
 """Small elements that all pages use."""
 
-from __future__ import annotations
-
 import contextlib
 import inspect
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -5,10 +5,8 @@ conditional on every attribute that the transform read or changed, so that it ne
 A *canonical* item is validated DynamoDB JSON in a normal form, so that equal values compare equal.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
-from typing import Any, Final, Literal, NamedTuple, TypeAlias
+from typing import Any, Final, Literal, NamedTuple
 
 import orjson
 
@@ -48,11 +46,11 @@ class ProposedItem(NamedTuple):
     reads: Collection[str]
 
 
-Transform: TypeAlias = Callable[[Item], ProposedItem | None]
+type Transform = Callable[[Item], ProposedItem | None]
 """Maps a canonical item to its new form, or to None to leave it. Raises UnconvertibleError and LackingInputError."""
 
 
-Overwrite: TypeAlias = Literal["replaced", "retyped", "removed"]
+type Overwrite = Literal["replaced", "retyped", "removed"]
 """What happens to a value that an item has. One that gets another type is both replaced and retyped."""
 
 

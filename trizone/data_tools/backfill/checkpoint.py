@@ -7,9 +7,7 @@ The file holds a `BackfillCheckpoint`, as `trizone.toolkit.local.checkpoint_form
 lines has {"Key": …, "Error": …} for each failed item.
 """
 
-from __future__ import annotations
-
-from typing import Any, Final, Literal, NamedTuple, TypeAlias, get_args
+from typing import Any, Final, Literal, NamedTuple, get_args
 
 import msgspec
 
@@ -18,7 +16,7 @@ from trizone.dynamo.values import Item
 from trizone.toolkit.local.checkpoint_format import decode_progress, encode_progress
 
 FORMAT: Final = 1
-Verdict: TypeAlias = Literal["changed", "unchanged", "lacking", "deleted", "failed", "remaining", "late", "checked"]
+type Verdict = Literal["changed", "unchanged", "lacking", "deleted", "failed", "remaining", "late", "checked"]
 """What happened to an item.
 
 A "lacking" item misses an attribute from which the new value is computed.
@@ -105,7 +103,7 @@ class BackfillCheckpoint(msgspec.Struct):
 
     def overwrite_summary(self, label: str = "Values replaced") -> str:
         """Return a sentence such as "Values replaced: 12, of which 3 with another type; removed: 2."."""
-        replaced, retyped, removed = (self.overwrites.get(each, 0) for each in get_args(Overwrite))
+        replaced, retyped, removed = (self.overwrites.get(each, 0) for each in get_args(Overwrite.__value__))
         text = f"{label}: {replaced:,}"
         if retyped:
             text += f", of which {retyped:,} with another type"

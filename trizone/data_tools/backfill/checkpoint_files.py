@@ -4,8 +4,6 @@ A backfill applies the user's transform to every item of a table. The checkpoint
 `failed_bytes` and `undo_bytes` are the sizes that the list and the undo file (the old values) had when it was saved.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from itertools import islice

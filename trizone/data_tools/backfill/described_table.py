@@ -3,8 +3,6 @@
 Requests identify a table only by its name, so the table is described again at short intervals.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from contextlib import suppress

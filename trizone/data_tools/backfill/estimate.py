@@ -3,8 +3,6 @@
 A backfill reads its table twice: one pass writes the changes, and a final pass counts what remains.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final, NamedTuple
 
 from trizone.data_tools.backfill.checkpoint import BackfillCheckpoint

@@ -4,8 +4,6 @@ The function gets an item with Python values, and returns the new item or None. 
 tracked, so that the write can be conditional on them.
 """
 
-from __future__ import annotations
-
 import decimal
 import inspect
 import sys

@@ -7,8 +7,6 @@ A `GuardedChange` is one item's UpdateItem, conditional on the values that it wa
 write `units`. The `ChangePlanner` computes it from the item with the user's transform.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from random import Random

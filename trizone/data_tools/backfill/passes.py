@@ -4,15 +4,13 @@ A scanner records its items in their order, each when it is finished, so a check
 Memory holds one page for each scanner and two changes for each writer.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections import deque
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from queue import SimpleQueue
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from trizone.data_tools.backfill.checkpoint import BackfillCheckpoint, ItemOutcome
 from trizone.dynamo.keys import key_of
@@ -23,10 +21,10 @@ from trizone.toolkit.client.endpoint_client import PAGE_ITEMS_MAX
 TICK_INTERVAL_S: Final = 1.0
 STOP_TIMEOUT_S: Final = 3.0
 """How long a pass that is stopped waits for the requests under way."""
-Write: TypeAlias = Callable[[], ItemOutcome]
-Visit: TypeAlias = Callable[[Item], ItemOutcome | Write]
+type Write = Callable[[], ItemOutcome]
+type Visit = Callable[[Item], ItemOutcome | Write]
 """Finishes an item, or returns the rest of the work for a writer."""
-Pages: TypeAlias = Callable[[int, int, Item | None, int], Iterator[dict[str, Any]]]
+type Pages = Callable[[int, int, Item | None, int], Iterator[dict[str, Any]]]
 """Yields Scan responses, given the segment, the number of segments, the key to start after, and the page size."""
 
 

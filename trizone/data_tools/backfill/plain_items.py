@@ -4,8 +4,6 @@ The user's backfill function gets a plain `TrackedItem`, which records the attri
 its write conditional on those.
 """
 
-from __future__ import annotations
-
 import copy
 import sys
 from base64 import b64decode, b64encode

@@ -3,11 +3,9 @@
 A backfill rewrites a table's items. A `GuardedChange` is its planned write of one, from the item `old` to `new`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from trizone.data_tools.backfill.changes import GuardedChange, Overwrite, key_text
 
@@ -22,7 +20,7 @@ _ACTIONS: Final[dict[Overwrite, str]] = {
     "retyped": "changes the type of",
     "removed": "removes",
 }
-_Topic: TypeAlias = tuple[Overwrite, str]
+type _Topic = tuple[Overwrite, str]
 """What one warning is about. The name is empty for the attributes beyond `WARNINGS_MAX`."""
 
 

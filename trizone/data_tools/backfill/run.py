@@ -9,8 +9,6 @@ for an item without an attribute that a template needs. The final pass, during w
 "checked", "remaining" if the change is still needed, or "late" for a failure after a first pass that had none.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import sys

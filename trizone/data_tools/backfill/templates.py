@@ -3,8 +3,6 @@
 A template such as {Status}#{Date} joins other attributes, its *inputs*. The syntax is that of design files.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Sequence

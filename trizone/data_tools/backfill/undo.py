@@ -4,8 +4,6 @@ It reads each item, and writes under a condition as a backfill does. A restored 
 an interrupted undo needs no checkpoint.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import dataclass

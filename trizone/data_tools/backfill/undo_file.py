@@ -4,8 +4,6 @@ A backfill appends a durable record before each write, and an undo reads the rec
 format. A *cut* line is the incomplete last one that a crash or a full disk leaves.
 """
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import os

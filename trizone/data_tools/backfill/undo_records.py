@@ -4,8 +4,6 @@ Each line is JSON: {"undo_format": 1, "checksum": …, "record": …}. The check
 JSON with sorted keys. The first record is an `UndoHeader`, and the others are `UndoRecord`s in the order of the writes.
 """
 
-from __future__ import annotations
-
 import codecs
 from collections.abc import Iterable
 from contextlib import suppress

@@ -6,8 +6,6 @@ A design describes an application's tables and requests. An `AccessPlan` says ho
 is the index to read, or "" for the table, and `fetches` is set if that index lacks some of the wanted attributes.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from trizone.data_tools.design.model import AccessPattern, Comparisons

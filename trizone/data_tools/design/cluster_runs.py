@@ -4,8 +4,6 @@ The cluster gets the same sample items that the prediction was computed from, so
 on the capacity units consumed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Final

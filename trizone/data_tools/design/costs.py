@@ -1,9 +1,7 @@
 """Computes what a workload costs on DynamoDB in a month, on demand and provisioned."""
 
-from __future__ import annotations
-
 from math import ceil
-from typing import Annotated, Final, TypeAlias
+from typing import Annotated, Final
 
 import msgspec
 
@@ -14,7 +12,7 @@ ITEM_OVERHEAD: Final = 100
 FREE_GB: Final = 25
 FREE_UNITS: Final = 25
 """The provisioned read units, and write units, of the free tier. It covers only the Standard table class."""
-_Price: TypeAlias = Annotated[float, msgspec.Meta(ge=0, le=1e6)]
+type _Price = Annotated[float, msgspec.Meta(ge=0, le=1e6)]
 
 
 class Prices(msgspec.Struct, frozen=True):

@@ -4,12 +4,10 @@
 from the item's position in the sample. Nothing is random, so a design always gives the same items.
 """
 
-from __future__ import annotations
-
 from bisect import bisect
 from datetime import UTC, datetime, timedelta
 from math import exp, log
-from typing import Final, Literal, TypeAlias
+from typing import Final, Literal
 from zlib import crc32
 
 import msgspec
@@ -19,7 +17,7 @@ from trizone.dynamo.values import AttributeValue, Item
 NOW: Final = datetime(2026, 10, 8, 12, tzinfo=UTC)
 """The time of every design, so that a file gives the same report on any day."""
 DAY_S: Final = 86_400
-TimeUnit: TypeAlias = Literal["month", "day", "hour", "minute", "second", "millisecond", "epoch"]
+type TimeUnit = Literal["month", "day", "hour", "minute", "second", "millisecond", "epoch"]
 _UNITS: Final[dict[TimeUnit, tuple[int, float]]] = {
     "month": (7, 30 * DAY_S),
     "day": (10, DAY_S),
@@ -179,4 +177,4 @@ class Filler(msgspec.Struct, frozen=True):
         return {"S": "x" * self.size}, 1.0
 
 
-Distribution: TypeAlias = ValueTemplate | ComputedShard | RandomShard | Choices | Numbered | CreationTime | Filler
+type Distribution = ValueTemplate | ComputedShard | RandomShard | Choices | Numbered | CreationTime | Filler

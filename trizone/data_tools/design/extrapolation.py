@@ -10,8 +10,6 @@ key condition for each shard. The conditions fix the attributes in `fixed`, and 
 `target` is the index or table that is read. A `Reading` is the plan's result on the sample.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from math import prod
 from statistics import fmean

@@ -4,8 +4,6 @@ A *pattern* is one kind of request of the application. A `KeySpace` is a set of 
 indexes, or one global index; its `targets` are their names. Among the names of indexes, "" (`TABLE`) means the table.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from math import ceil
 from typing import Final

@@ -5,8 +5,6 @@ literal text and attributes. The pattern's caller *knows* the attributes that it
 are all known gives an equality, and a sort key whose first pieces are known gives a prefix or a range.
 """
 
-from __future__ import annotations
-
 from itertools import product, takewhile
 from math import prod
 from typing import Final, NamedTuple

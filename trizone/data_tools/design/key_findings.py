@@ -8,8 +8,6 @@ An entity `is_generated` if rules produce its keys, rather than a list of items.
 indexes, or one global index; its `targets` are their names, and an item has `entries` for the targets that hold it.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from math import prod

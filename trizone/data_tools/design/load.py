@@ -4,8 +4,6 @@ The patterns' rates and DynamoDB's limits are divided by the same *divisor*, so 
 cannot, the attempt is repeated with a larger one. A *run* is one execution of a pattern, with all its requests.
 """
 
-from __future__ import annotations
-
 import heapq
 import time
 from collections import Counter, defaultdict
@@ -52,7 +50,7 @@ LOST_SHARE_MAX: Final = 0.05
 """An attempt that loses more of its time is repeated on a smaller scale."""
 THROTTLED_SHARE_MAX: Final = 0.01
 _REVERSE: Final[dict[Action, Action]] = {"put": "delete", "delete": "put", "update": "update"}
-_Run = Callable[[RouterClient], object]
+type _Run = Callable[[RouterClient], object]
 
 
 class _Stream(NamedTuple):

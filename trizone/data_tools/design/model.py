@@ -3,10 +3,8 @@
 `file.reading` builds a `Design`, and `sample` generates items from the rules of its entities.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
-from typing import Literal, TypeAlias
+from typing import Literal
 
 import msgspec
 
@@ -23,9 +21,9 @@ from trizone.data_tools.design.distributions import (
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import AttributeValue, Item, compare, equal
 
-Operator: TypeAlias = Literal["=", "<", "<=", ">", ">=", "between", "begins_with"]
-Action: TypeAlias = Literal["read", "put", "update", "delete"]
-KeyPath: TypeAlias = tuple[str | int, ...]
+type Operator = Literal["=", "<", "<=", ">", ">=", "between", "begins_with"]
+type Action = Literal["read", "put", "update", "delete"]
+type KeyPath = tuple[str | int, ...]
 
 
 class DesignError(ValueError):
@@ -58,7 +56,7 @@ class Comparison(msgspec.Struct, frozen=True):
         return {"<": order < 0, "<=": order <= 0, ">": order > 0, ">=": order >= 0}[self.operator]
 
 
-Comparisons: TypeAlias = dict[str, Comparison]
+type Comparisons = dict[str, Comparison]
 
 
 def equal_to(value: AttributeValue) -> Comparison:

@@ -5,8 +5,6 @@ execution of a pattern, and a *target* is the table or one of its indexes. A *ca
 `given` attributes, such as one customer.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from math import ceil

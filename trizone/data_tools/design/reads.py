@@ -7,8 +7,6 @@ A `SampleItem` belongs to an *entity*, a kind of item. Its `item` is what the ta
 attributes that exist only as input for keys, and its `entries` are its rows in the table and in each index.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from functools import cmp_to_key

@@ -8,10 +8,8 @@ that hold it. `wanted` has the comparisons that the application asks for. A patt
 caller, such as a customer, and a plan `ignores_caller` if its key conditions use none of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
-from typing import Final, TypeAlias
+from typing import Final
 
 from trizone.data_tools.design.model import AccessPattern
 from trizone.data_tools.design.reads import BY_VALUE, AccessPlan, Reading, candidates
@@ -19,7 +17,7 @@ from trizone.data_tools.design.sample import TABLE, Sample, SampleItem
 from trizone.data_tools.design.usage import DesignFinding, LoadCounter, PatternUse, figure, key_text
 from trizone.dynamo.capacity import write_units
 
-Problem: TypeAlias = tuple[str, str]
+type Problem = tuple[str, str]
 """A failure and its remedy."""
 NO_ITEMS: Final = ("No sample item matches it.", "Add such an item to its entity, or correct `where`.")
 UNIQUE_KEY: Final = "Add a unique attribute, such as an id, to the sort key."

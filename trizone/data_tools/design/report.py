@@ -1,7 +1,5 @@
 """The report on a design or on an application's requests: patterns, load, cost and warnings."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import get_args
 
@@ -76,7 +74,7 @@ def report_of(usage: DesignUsage, prices: Prices, utilization: float) -> DesignR
         costs += shares
         found += _costly_indexes(use, shares)
         found += findings.short_capacity(usage.patterns, use)
-    found.sort(key=lambda each: get_args(FindingKind).index(each.kind))
+    found.sort(key=lambda each: get_args(FindingKind.__value__).index(each.kind))
     bill = sum((each.bill for each in costs), Bill())
     return DesignReport(usage.patterns, usage.loads, costs, bill, bill.break_even, utilization, prices, found)
 

@@ -4,8 +4,6 @@ Each entity (a kind of item) has rules for its attributes, items that are *given
 an item, the independent values are *drawn* first. It is then *completed* with derived attributes and index entries.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 from functools import lru_cache

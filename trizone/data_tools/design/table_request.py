@@ -1,7 +1,5 @@
 """The CreateTable request of a design's table."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from trizone.dynamo.definition.spec import TableSpec

@@ -3,13 +3,11 @@
 They are predicted from a design file or observed on a cluster, and `report` derives costs and warnings from them.
 """
 
-from __future__ import annotations
-
 from bisect import bisect
 from collections import defaultdict
 from collections.abc import Sequence
 from heapq import nlargest
-from typing import Any, Final, Literal, TypeAlias
+from typing import Any, Final, Literal
 
 import msgspec
 
@@ -26,9 +24,9 @@ KEY_TEXT_MAX: Final = 80
 _STARTS: Final = [low for low, _ in split_hashes(PARTITIONS)]
 """The lowest hash of each partition."""
 
-Units: TypeAlias = dict[str, float]
+type Units = dict[str, float]
 """Capacity units by the name of the index; "" is the table."""
-FindingKind: TypeAlias = Literal["unique", "hot", "scan", "filter", "order", "fetch", "index", "growth", "capacity"]
+type FindingKind = Literal["unique", "hot", "scan", "filter", "order", "fetch", "index", "growth", "capacity"]
 
 
 class DesignFinding(msgspec.Struct, frozen=True):

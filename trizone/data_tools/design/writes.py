@@ -4,8 +4,6 @@ A pattern is one kind of put, update or delete that the application makes. An up
 attribute, with None for "any other value". A sample item's `entries` are its rows in the table and in each index.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 

@@ -3,8 +3,6 @@
 It reads an `ImportJob` from standard input, and writes its progress and result to standard output as JSON lines.
 """
 
-from __future__ import annotations
-
 import sys
 from contextlib import closing
 from typing import Final

@@ -3,8 +3,6 @@
 The whole archive is unpacked and verified before any of its files is read.
 """
 
-from __future__ import annotations
-
 import io
 import re
 import shutil
@@ -17,7 +15,7 @@ from contextlib import contextmanager
 from functools import partial
 from itertools import chain
 from pathlib import Path, PurePosixPath
-from typing import IO, Any, Final, TypeAlias, cast
+from typing import IO, Any, Final, cast
 
 from trizone.cluster.runtime.file_kinds import is_file
 from trizone.data_tools.loading.reading import start_of
@@ -62,7 +60,7 @@ _DAMAGE: Final = (
 )
 """The exceptions that a damaged archive may cause."""
 
-_Member: TypeAlias = tuple[str, int, Iterator[bytes] | None]
+type _Member = tuple[str, int, Iterator[bytes] | None]
 """A name, a size and, for a regular file, the pieces of its content."""
 
 

@@ -3,8 +3,6 @@
 The file holds a `CopyCheckpoint`, in the format of `trizone.toolkit.local.checkpoint_format`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path

@@ -5,8 +5,6 @@ write could add such an item later, so these indexes follow the items, as do on-
 Meanwhile the table has the tag `UNFINISHED_TAG`, by which a copy without the checkpoint knows that it may add them.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterator
 from dataclasses import replace

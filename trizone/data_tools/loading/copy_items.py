@@ -1,7 +1,5 @@
 """Copies the items of one table, page by page. A page is written while the next is read, and then checkpointed."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor

@@ -3,8 +3,6 @@
 A table is described as in a *schema file*: by the merged responses on its schema, its time to live and its tags.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable, Iterator

@@ -5,8 +5,6 @@ and the time to live) and "done". A checkpoint file records the stages, and the 
 destination, which tell a table from another one of the same name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import closing
 from pathlib import Path

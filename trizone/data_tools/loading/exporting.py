@@ -1,7 +1,5 @@
 """Exports a table to a folder, in the layout of a DynamoDB export."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

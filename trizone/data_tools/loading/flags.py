@@ -3,8 +3,6 @@
 The command line, a seed's options files and the console's dialog share it. It is quick to import.
 """
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Sequence
 from dataclasses import fields

@@ -9,8 +9,6 @@ to another table. A file's *home* is the route of those rows that name no table.
 a `request` if it must be sent by itself, as an update or a conditional write must.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from itertools import chain, islice, pairwise

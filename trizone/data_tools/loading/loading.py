@@ -4,8 +4,6 @@ Writes are sent in *rounds*. The batches of a round have distinct keys and run i
 next begins, so the writes to one key keep their order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from itertools import groupby, islice

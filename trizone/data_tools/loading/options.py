@@ -1,7 +1,5 @@
 """The options and the results of an import."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final

@@ -1,7 +1,5 @@
 """Reads an import's files: parses their rows, recognises their formats, and checks compressed ones for damage."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import Iterator, Mapping
 from pathlib import Path

@@ -3,8 +3,6 @@
 A *schema file* holds the merged responses of DescribeTable, ListTagsOfResource and DescribeTimeToLive.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any, Final

@@ -8,13 +8,11 @@ That record is `BEGUN_FILE` in the data directory. A start without a seed turns 
 written to the tables since, so they can no longer be deleted safely. `DONE_FILE` marks a complete seed.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 
@@ -38,7 +36,7 @@ from trizone.toolkit.local.data_directory import write_json
 from trizone.toolkit.terminal.progress import ProgressCallback, ProgressEvent
 from trizone.toolkit.terminal.text import printable
 
-SeedFiles: TypeAlias = Sequence[tuple[str, Path]]
+type SeedFiles = Sequence[tuple[str, Path]]
 """The seed of a project: pairs of a table's name and a JSON file that fills it."""
 
 ONE_TABLE: Final = ("table.json", "schema.json", "manifest-summary.json", "AWSDynamoDB")

@@ -4,8 +4,6 @@ A folder may hold DynamoDB exports (full or incremental, each with a summary and
 Data Pipeline, or plain data files. Start reading at `find_source`.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from base64 import b64encode

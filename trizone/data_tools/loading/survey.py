@@ -5,8 +5,6 @@ and go to their file's *home*: the table that the file or a schema near it defin
 table's schema comes from --key, from a schema file, or from a definition in the data files.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass, field, replace
 from pathlib import Path

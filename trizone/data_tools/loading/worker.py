@@ -4,8 +4,6 @@ The worker, `python -m trizone.data_tools.loading`, reads an `ImportJob` from it
 credentials off its command line. It writes one `WorkerMessage` a line to its standard output. Both are JSON.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

@@ -7,8 +7,6 @@ So `check_new_denies` refuses such a statement when a policy is stored, and `une
 stored already, for the cluster's status.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Final
 

@@ -7,8 +7,6 @@ A `Context` maps condition keys to their values. That of a `principal` has only 
 Callers pick the statements for a request with `applies` (and `names` in a resource policy), and pass them to `verdict`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
@@ -129,7 +127,7 @@ class Statement:
         return all(condition.holds(context, strict=not self.deny) for condition in self.conditions)
 
 
-Policy = tuple[Statement, ...]
+type Policy = tuple[Statement, ...]
 
 
 def condition_keys(statements: Iterable[Statement]) -> frozenset[str]:

@@ -7,23 +7,21 @@ ForAllValues or ForAnyValue, an Allow needs all values to match, and a Deny any.
 returns None if one has no single value.
 """
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from decimal import Decimal, InvalidOperation
 from operator import eq, ge, gt, le, lt
-from typing import Any, Literal, TypeAlias
+from typing import Any, Literal
 
 from trizone.dynamo.access.wildcards import filled, glob, variables, without_variables
 
-Quantifier: TypeAlias = Literal["", "ForAllValues", "ForAnyValue"]
-Context: TypeAlias = Mapping[str, tuple[str, ...]]
+type Quantifier = Literal["", "ForAllValues", "ForAnyValue"]
+type Context = Mapping[str, tuple[str, ...]]
 """A request's condition keys, in lower case, with their values. Keys without a known value are absent."""
 
-_Fits: TypeAlias = Callable[[str, str], bool]
+type _Fits = Callable[[str, str], bool]
 """Whether a request's value matches a policy's value."""
 
 

@@ -5,8 +5,6 @@ Deny holds both with and without each of them. So do the exclusions of an Allow:
 conditions. A new rule of this kind needs only an entry in `READINGS`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import lru_cache

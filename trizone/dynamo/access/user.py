@@ -1,7 +1,5 @@
 """Users with their encrypted access keys and policies, and all functions that change a user."""
 
-from __future__ import annotations
-
 import re
 from hashlib import blake2b
 

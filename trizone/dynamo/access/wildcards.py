@@ -6,8 +6,6 @@ Matching time is proportional to text and pattern, even for a hostile pattern. E
 match, so there is no backtracking.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from functools import lru_cache

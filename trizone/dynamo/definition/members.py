@@ -4,8 +4,6 @@ A *member* is a field in DynamoDB's JSON, and an `owner` is the JSON of a table 
 ceiling of -1 means none, and 0 provisioned or warm units mean that none were set.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """`TableSpec`, the typed form of a table's description or CreateTable request that all tools share."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from copy import deepcopy
 from dataclasses import dataclass, field, replace

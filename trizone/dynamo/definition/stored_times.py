@@ -3,8 +3,6 @@
 A wrong clock may have stored a time far in the future, which must not block changes until then.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 SKEW_MAX_S: Final = 60.0

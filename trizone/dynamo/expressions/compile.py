@@ -8,11 +8,9 @@ An expression is parsed, checked, and *resolved*: its #names are substituted, an
 into the request's list of values. The cached result is called a *template*.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
-from typing import Any, TypeAlias
+from typing import Any
 
 import msgspec
 
@@ -59,13 +57,13 @@ _KINDS = (
     ("ProjectionExpression", parse_projection, check_projection, Resolver.projection),
 )
 
-_Texts: TypeAlias = tuple[str | None, ...]
-_Key: TypeAlias = tuple[_Texts, tuple[tuple[str, str], ...] | None, tuple[str, ...] | None]
+type _Texts = tuple[str | None, ...]
+type _Key = tuple[_Texts, tuple[tuple[str, str], ...] | None, tuple[str, ...] | None]
 """A template's cache key: the expressions in the order of `_KINDS`, the names with their placeholders, and the value
 placeholders.
 """
 
-_Checks: TypeAlias = tuple[tuple[str, types.Check], ...]
+type _Checks = tuple[tuple[str, types.Check], ...]
 
 
 class Compiled(msgspec.Struct, kw_only=True, eq=False):

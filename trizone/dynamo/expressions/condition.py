@@ -4,17 +4,15 @@ In the tree, a `Value` holds a *slot*, an index into the request's `values`. `va
 missing attribute. Values are canonical, so equal ones are equal dicts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from operator import ge, gt, le, lt
-from typing import Any, TypeAlias
+from typing import Any
 
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.operands import begins_with, contains, value_at, value_of
 from trizone.dynamo.values import AttributeValue, ItemView, compare, equal
 
-_Values: TypeAlias = Sequence[AttributeValue]
+type _Values = Sequence[AttributeValue]
 
 _ORDER: dict[str, Callable[[int, int], bool]] = {"<": lt, "<=": le, ">": gt, ">=": ge}
 

@@ -7,11 +7,9 @@ attributes are used from the first on without a gap, and only the last one used 
 *slot* is an index into the request's list of values.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import lru_cache
-from typing import Literal, TypeAlias
+from typing import Literal
 
 import msgspec
 
@@ -28,7 +26,7 @@ from trizone.dynamo.keys import (
 from trizone.dynamo.table import KeySchema, ScalarType
 from trizone.dynamo.values import AttributeValue
 
-RangeOperator: TypeAlias = Literal["eq", "lt", "le", "gt", "ge", "between", "begins_with"]
+type RangeOperator = Literal["eq", "lt", "le", "gt", "ge", "between", "begins_with"]
 
 _OPERATORS: dict[str, RangeOperator] = {"=": "eq", "<": "lt", "<=": "le", ">": "gt", ">=": "ge"}
 _REVERSED: dict[RangeOperator, RangeOperator] = {"eq": "eq", "lt": "gt", "le": "ge", "gt": "lt", "ge": "le"}
@@ -85,7 +83,7 @@ def resolve_key_condition(
 # --- from the tree to conditions by attribute ---
 
 
-_Pattern: TypeAlias = tuple[str, RangeOperator, tuple[int, ...]]
+type _Pattern = tuple[str, RangeOperator, tuple[int, ...]]
 """A condition on an attribute, with the slots of its values."""
 
 

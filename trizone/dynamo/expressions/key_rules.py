@@ -1,7 +1,5 @@
 """Restrictions on key attributes in expressions, checked once the table is known."""
 
-from __future__ import annotations
-
 from trizone.dynamo.errors import validation
 from trizone.dynamo.expressions.compile import Compiled
 from trizone.dynamo.expressions.tree import Update

@@ -4,8 +4,6 @@ Finding where the attributes begin and end takes a fifth of the time of decoding
 cached for a request's names, so names that change with every request cost no more than others.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 

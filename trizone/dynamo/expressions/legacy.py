@@ -4,8 +4,6 @@ Expected, QueryFilter, ScanFilter and KeyConditions map attributes to conditions
 AttributesToGet lists them. Attributes are whole ones here: a dot in a name is part of the name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, Literal
 

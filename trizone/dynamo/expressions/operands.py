@@ -4,8 +4,6 @@ A path's `steps` are attribute names and list indexes. `slots` are the request's
 index.
 """
 
-from __future__ import annotations
-
 from binascii import a2b_base64
 from collections.abc import Sequence
 from typing import Any

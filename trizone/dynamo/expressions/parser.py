@@ -24,11 +24,9 @@ So `x = yield rule()` reads as a call. The flag `bracket` says that a rule start
 a lone operand is allowed too. A *raw* tree still has its placeholders.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator
 from functools import partial
-from typing import Any, Literal, TypeAlias, cast
+from typing import Any, Literal, cast
 
 from trizone.dynamo.expressions import raw
 from trizone.dynamo.expressions.tokens import syntax_error, tokenize
@@ -48,7 +46,7 @@ _CONDITION_KEYWORDS = frozenset(["AND", "OR", "NOT", "BETWEEN", "IN"])
 _SECTIONS = frozenset(["SET", "REMOVE", "ADD", "DELETE"])
 _OPERANDS = (raw.RawPath, raw.RawValue, raw.RawCall)
 
-_Rule: TypeAlias = Generator[Any, Any, Any]
+type _Rule = Generator[Any, Any, Any]
 
 
 class MalformedError(Exception):

@@ -1,15 +1,13 @@
 """Document paths: their format in error messages, and the checks for depth, overlap and conflict."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
-from typing import Any, TypeAlias
+from typing import Any
 
 from trizone.dynamo.expressions.parser import MalformedError
 
 DEPTH_MAX = 32
 
-Steps: TypeAlias = tuple[str | int, ...]
+type Steps = tuple[str | int, ...]
 
 
 def shown(steps: Steps) -> str:

@@ -1,7 +1,5 @@
 """Writes the expressions of a request, with a placeholder for every name and value."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

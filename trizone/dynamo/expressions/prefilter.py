@@ -4,8 +4,6 @@ A search cannot tell an attribute from a nested member of the same name. So a pr
 rejects, but it never rejects one that the filter passes.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from functools import partial

@@ -4,11 +4,9 @@ An item may be a `LazyItem`, which decodes attributes on demand. Its `dump_only`
 them, and its `container` is a `get` that leaves a large map's members undecoded too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import lru_cache
-from typing import Any, TypeAlias, cast
+from typing import Any, cast
 
 from trizone.dynamo.expressions.lazy_item import LazyItem
 from trizone.dynamo.expressions.tree import Path, Projection, decode_projection
@@ -16,7 +14,7 @@ from trizone.dynamo.values import AttributeValue, Item, ItemView, dump
 
 CACHED_BYTES_MAX = 4 << 10
 
-_Wanted: TypeAlias = dict[str | int, Any]
+type _Wanted = dict[str | int, Any]
 """A trie of projected path steps. None selects the whole value."""
 
 

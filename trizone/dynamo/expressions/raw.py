@@ -3,13 +3,11 @@
 A path's steps are attribute names, placeholders (`#n`) and list indexes. Parentheses leave no trace.
 """
 
-from __future__ import annotations
-
-from typing import Literal, TypeAlias
+from typing import Literal
 
 import msgspec
 
-Section: TypeAlias = Literal["SET", "REMOVE", "ADD", "DELETE"]
+type Section = Literal["SET", "REMOVE", "ADD", "DELETE"]
 
 
 class RawPath(msgspec.Struct, frozen=True):
@@ -35,7 +33,7 @@ class RawArithmetic(msgspec.Struct, frozen=True):
     right: Operand
 
 
-Operand: TypeAlias = RawPath | RawValue | RawCall | RawArithmetic
+type Operand = RawPath | RawValue | RawCall | RawArithmetic
 
 
 class RawLogical(msgspec.Struct, frozen=True):
@@ -65,7 +63,7 @@ class RawIn(msgspec.Struct, frozen=True):
     choices: tuple[Operand, ...]
 
 
-Condition: TypeAlias = RawLogical | RawNot | RawCompare | RawBetween | RawIn | RawCall
+type Condition = RawLogical | RawNot | RawCompare | RawBetween | RawIn | RawCall
 
 
 class RawAction(msgspec.Struct, frozen=True):
@@ -83,4 +81,4 @@ class RawUpdate(msgspec.Struct, frozen=True):
     sections: tuple[Section, ...]
 
 
-Projection: TypeAlias = tuple[RawPath, ...]
+type Projection = tuple[RawPath, ...]

@@ -1,7 +1,5 @@
 """Compiles an operation's expressions or legacy parameters, and checks which parameters may be combined."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 

@@ -1,7 +1,5 @@
 """DynamoDB's reserved words, from "Reserved words in DynamoDB" in Amazon's developer guide."""
 
-from __future__ import annotations
-
 from importlib.resources import files
 
 RESERVED_WORDS = frozenset(files(__package__).joinpath("reserved.txt").read_text("ascii").split())

@@ -7,8 +7,6 @@ The *raw* tree is the parser's output, whose function names and numbers of argum
 an index into the request's list of values.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, cast
 

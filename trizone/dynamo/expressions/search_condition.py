@@ -4,8 +4,6 @@ The texts for a comparator, an attribute outside the schema and a missing expres
 tests and agent toolkit). The others are ours, worded like those of key conditions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from trizone.dynamo.errors import ApiError, validation

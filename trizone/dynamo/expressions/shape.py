@@ -5,8 +5,6 @@ They run over the whole expression, in the order it is written, before any place
 The *raw* tree is the parser's output, with #names and :values as they were written.
 """
 
-from __future__ import annotations
-
 from trizone.dynamo.expressions import raw
 from trizone.dynamo.expressions.parser import MalformedError
 from trizone.dynamo.expressions.reserved import is_reserved

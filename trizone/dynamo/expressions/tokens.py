@@ -4,8 +4,6 @@ The words AND, SET and so on are ordinary words here: which of them is a keyword
 the parser says so.
 """
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

@@ -5,11 +5,9 @@ can be cached by text and names while its values change with each request. Trees
 to storage node as msgpack (`encode`, `decode_condition`, `decode_update`, `decode_projection`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from functools import lru_cache
-from typing import Literal, TypeAlias
+from typing import Literal
 
 import msgspec
 
@@ -61,7 +59,7 @@ class Arithmetic(Node, tag="ar", frozen=True):
     right: Operand
 
 
-Operand: TypeAlias = Path | Value | Size | IfNotExists | ListAppend | Arithmetic
+type Operand = Path | Value | Size | IfNotExists | ListAppend | Arithmetic
 
 
 # --- conditions (also filters) ---
@@ -121,7 +119,7 @@ class Contains(Node, tag="ct", frozen=True):
     member: Operand
 
 
-Condition: TypeAlias = (
+type Condition = (
     And
     | Or
     | Not
@@ -164,9 +162,9 @@ class DeleteFrom(Node, tag="del", frozen=True):
     legacy: bool = False
 
 
-Action: TypeAlias = Set | Remove | Add | DeleteFrom
-Update: TypeAlias = tuple[Action, ...]
-Projection: TypeAlias = tuple[Path, ...]
+type Action = Set | Remove | Add | DeleteFrom
+type Update = tuple[Action, ...]
+type Projection = tuple[Path, ...]
 
 _encoder = msgspec.msgpack.Encoder()
 _condition_decoder = msgspec.msgpack.Decoder(Condition)

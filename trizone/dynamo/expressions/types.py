@@ -7,14 +7,11 @@ A *slot* is an index into the request's list of values. Each factory below retur
 gives an error message, or None if they are valid.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
-from typing import TypeAlias
 
 from trizone.dynamo.values import AttributeValue, compare
 
-Check: TypeAlias = Callable[[Sequence[AttributeValue]], str | None]
+type Check = Callable[[Sequence[AttributeValue]], str | None]
 
 ORDERED = frozenset(["S", "N", "B"])
 """The types that the ordering operators compare."""

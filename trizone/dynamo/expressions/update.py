@@ -4,8 +4,6 @@ Updates are atomic: all operands are evaluated on the old item, and all errors a
 argument is never modified, and shares its untouched parts with the result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

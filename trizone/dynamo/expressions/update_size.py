@@ -6,8 +6,6 @@ measure, and dynoxide's for a list index. No source measures `list_append`; it c
 A value's *slot* is its index in the request's list of values. The sizes below are in bytes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from trizone.dynamo.expressions.tree import Add, Arithmetic, IfNotExists, ListAppend, Operand, Path, Set, Update, Value

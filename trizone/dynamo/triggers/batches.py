@@ -3,10 +3,8 @@
 An *attempt* is a failed call that counts against the trigger's limit on retries.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 import orjson
@@ -65,7 +63,7 @@ class NotCalled(msgspec.Struct, frozen=True):
     error: str
 
 
-Outcome: TypeAlias = Returned | Raised | NotCalled
+type Outcome = Returned | Raised | NotCalled
 
 
 def batches(records: Iterable[Record], size: int, bytes_max: int = BATCH_BYTES_MAX) -> Iterator[list[Record]]:

@@ -8,8 +8,6 @@ done if its position is `FINISHED`, or if a descendant has a position. The secon
 so that the positions grow with the partitions and not with the age of the stream.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from typing import Final

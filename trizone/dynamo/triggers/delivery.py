@@ -4,8 +4,6 @@ It makes no calls and reads no clock. trizone/cluster/consumer/shard_worker.py c
 outcome to a `Delivery`.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass

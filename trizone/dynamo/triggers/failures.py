@@ -1,7 +1,5 @@
 """Failure records, which identify the stream records that a trigger (a Lambda event source mapping) gave up on."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Any, Final

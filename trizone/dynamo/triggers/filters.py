@@ -4,11 +4,9 @@ The operators are those of the table in Lambda's guide ("Filter rule syntax"), a
 them. Matching visits a part of the event at most once for each part of the pattern.
 """
 
-from __future__ import annotations
-
 import operator
 from collections.abc import Callable, Iterator, Sequence
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import orjson
 
@@ -17,7 +15,7 @@ DEPTH_MAX: Final = 72
 LIST_TESTS_MAX: Final = 16
 """The most conditions on lists and sets. Each may look at all elements, and an item can have over 100,000."""
 
-_Test: TypeAlias = Callable[[Any], bool]
+type _Test = Callable[[Any], bool]
 _MISSING: Final = object()
 _LISTS: Final = frozenset({"L", "SS", "NS", "BS"})
 _COMPARISONS: Final = {"=": operator.eq, "<": operator.lt, "<=": operator.le, ">": operator.gt, ">=": operator.ge}

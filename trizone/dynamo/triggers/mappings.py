@@ -1,7 +1,5 @@
 """An event source mapping: which stream goes to which function, and how."""
 
-from __future__ import annotations
-
 from typing import Final, Literal
 
 import msgspec

@@ -4,8 +4,6 @@ One consumer at a time, the *owner* of the lease, runs the trigger. All three ar
 can save a checkpoint.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

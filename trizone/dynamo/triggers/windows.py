@@ -3,8 +3,6 @@
 The state is never stored. The checkpoint stays at the window's first record, so a takeover computes it again.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import orjson

@@ -3,8 +3,6 @@
 A `VectorSpace` has a vector index's attribute name and number of dimensions.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Sequence
 from typing import Final

@@ -5,8 +5,6 @@ key. Its body is the packed vector, 16 bytes of hash for each attribute of the s
 the other projected attributes. So a search parses only the rows that it returns.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from trizone.dynamo.keys import HASH_SIZE, partition_hash

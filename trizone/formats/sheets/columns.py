@@ -8,15 +8,13 @@ A column's `kind` is the type in its heading, or "" if there is none. `unescaped
 with which Trizone's export and the AWS console, respectively, keep spreadsheets from reinterpreting a cell.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from itertools import chain
-from typing import Final, TypeAlias
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -47,7 +45,7 @@ SAMPLE_LENGTH: Final = 1 << 20
 NAMED_COLUMNS_MAX: Final = 20
 """The most columns that one warning names."""
 
-Record: TypeAlias = tuple[int, list[str]] | FileRow | None
+type Record = tuple[int, list[str]] | FileRow | None
 """A line and its cells, an error, or an empty row."""
 
 _CONSOLE_ADVICE: Final = f"if the AWS console or NoSQL Workbench wrote the file, add --format {AWS_CONSOLE}"

@@ -4,8 +4,6 @@ Lists and maps are DynamoDB JSON without the outer tag, and a set is its members
 each column's type, and the newer one does not.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Parses numbers as spreadsheets write them, with groups of digits and a decimal point or comma. Pure."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

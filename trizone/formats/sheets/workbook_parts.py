@@ -4,8 +4,6 @@ openpyxl builds several objects for each style and string, which takes minutes f
 reads those two parts itself.
 """
 
-from __future__ import annotations
-
 import io
 import zipfile
 from typing import IO, Any, Final

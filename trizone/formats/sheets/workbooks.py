@@ -5,8 +5,6 @@ each row. So this module gives the sheet's elements to openpyxl's parser itself,
 module `_reader` offers.
 """
 
-from __future__ import annotations
-
 import re
 import warnings
 import zipfile

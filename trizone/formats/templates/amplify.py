@@ -3,8 +3,6 @@
 Source: the construct AmplifyDynamoDBTable and its table manager, in aws-amplify/amplify-category-api.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from trizone.formats.templates import kinds

@@ -4,8 +4,6 @@
 raises TemplateLimitError for a template that takes too long. That error is never ignored.
 """
 
-from __future__ import annotations
-
 import graphlib
 from collections.abc import Collection, Iterator
 from typing import Any

@@ -3,19 +3,17 @@
 The resulting dicts and lists know the place (file and line) of each member, so that errors can point to it.
 """
 
-from __future__ import annotations
-
 import codecs
 import json
 import math
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from trizone.formats.templates.errors import TemplateError, TemplateLimitError, TemplatePath
 
-FileLine: TypeAlias = tuple[str, int]
+type FileLine = tuple[str, int]
 MAX_BYTES: Final = 1024 * 1024  # CloudFormation's limit for a template in S3
 TOO_LARGE: Final = f"The template is larger than {MAX_BYTES:,} bytes; split it."
 MAX_DEPTH: Final = 64

@@ -7,8 +7,6 @@ stack keeps the earlier reading.
 All mappings of table names here are by logical id. An empty name is a generated one, which fits any deployed name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from trizone.formats.templates import kinds

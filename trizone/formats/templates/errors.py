@@ -1,10 +1,8 @@
 """The errors in CloudFormation templates, and the limit on the work of resolving a template."""
 
-from __future__ import annotations
+from typing import Final
 
-from typing import Final, TypeAlias
-
-TemplatePath: TypeAlias = tuple[str | int, ...]
+type TemplatePath = tuple[str | int, ...]
 """The keys and indexes that lead from a template's root to a value."""
 MAX_STEPS: Final = 400_000  # 500 tables with 20 indexes each take about half of it
 CHARACTERS_PER_STEP: Final = 32

@@ -4,8 +4,6 @@ A result is None for AWS::NoValue, and `PENDING` if it needs a resource that is 
 AWS has raises UnknownValueError, unless the user gave a stand-in: a parameter with that value's name.
 """
 
-from __future__ import annotations
-
 import base64
 import enum
 import json

@@ -3,8 +3,6 @@
 Also defines the marks: the `trizone:` keys that loading adds to a resource's Metadata, to record where it came from.
 """
 
-from __future__ import annotations
-
 import re
 from difflib import get_close_matches
 from functools import lru_cache

@@ -4,8 +4,6 @@ A loop is a mapping's member `Fn::ForEach::Name: [variable, collection, body]`. 
 user could supply it. Each `work.spend` charges a budget, which stops loops that expand too far.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any, Final

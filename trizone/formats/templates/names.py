@@ -4,13 +4,11 @@ A name belongs to a parameter, a resource or an export. Trizone skips most types
 unknown. The user can supply such a value as a stand-in: a parameter with its name, such as `Queue.Arn`.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from trizone.formats.templates import amplify, kinds
 from trizone.formats.templates.document import TemplateDocument, members
@@ -18,9 +16,9 @@ from trizone.formats.templates.errors import TemplateError, TemplatePath, Unknow
 from trizone.formats.templates.intrinsics import PENDING, IntrinsicEvaluator
 from trizone.formats.templates.parameters import declared_parameters
 
-Deployed: TypeAlias = Callable[[str, str], Any]
+type Deployed = Callable[[str, str], Any]
 """A function from a logical id and an attribute (or "Ref") to the deployed resource's value, or None."""
-Exports: TypeAlias = Callable[[str], str | None]
+type Exports = Callable[[str], str | None]
 """A function from an export's name to its value, or None."""
 MAX_FUNCTION_NAME: Final = 64
 _MAX_ROLE_NAME: Final = 64
@@ -52,7 +50,7 @@ class LocalTable(NamedTuple):
     dependents: frozenset[str] = frozenset()
 
 
-LocalTables: TypeAlias = Callable[[str], LocalTable | None]
+type LocalTables = Callable[[str], LocalTable | None]
 
 
 def all_pending(_logical_id: str, _attribute: str) -> Any:

@@ -8,12 +8,10 @@ parameters, and `bound` has the variables of the enclosing Fn::ForEach loops, wh
 `members(x)` is `x` if that is a mapping, and otherwise empty. `work.spend` charges a budget that stops huge templates.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Callable, Iterator, Mapping
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from trizone.formats.templates import kinds
 from trizone.formats.templates.document import LinedDict, LinedList, TemplateDocument, listed, members, place_of
@@ -45,7 +43,7 @@ class UnreadError(Exception):
     """A nested stack's template is not available. The message is a sentence, or empty if the user does without it."""
 
 
-Reader: TypeAlias = Callable[[str, dict[str, Any], str | None], NestedFile]
+type Reader = Callable[[str, dict[str, Any], str | None], NestedFile]
 """Takes the parent's `name`, the nested stack's resource, and the file that the user has chosen for it, if any."""
 
 

@@ -1,7 +1,5 @@
 """A CloudFormation template's parameters: their declarations, types and constraints."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Mapping

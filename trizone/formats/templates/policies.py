@@ -6,8 +6,6 @@ part of a Deny grants more access than the template meant.
 Templates may be malformed, so `members(x)` gives an empty dict for anything but a dict, and `listed(x)` always a list.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import suppress

@@ -4,8 +4,6 @@ A `LinedDict` is a dict that remembers each key's file and line, for errors. `fu
 call of an intrinsic function, which is evaluated later. `work` is a budget that stops templates which expand too far.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from trizone.formats.templates import kinds

@@ -1,7 +1,5 @@
 """Warns of a template's resources that Trizone does not deploy, but that would affect a table or its stream."""
 
-from __future__ import annotations
-
 from trizone.formats.templates import kinds
 from trizone.formats.templates.document import members
 from trizone.formats.templates.names import StackNames

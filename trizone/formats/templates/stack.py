@@ -5,8 +5,6 @@ resources are skipped. A value is unknown if only AWS has it, such as the ARN of
 as a parameter. A value is `PENDING` if it comes from a resource that is yet to be deployed.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager

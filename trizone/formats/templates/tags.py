@@ -1,7 +1,5 @@
 """Gives a stack's tags to the tables in its template, as CloudFormation does."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from trizone.formats.templates import kinds

@@ -5,8 +5,6 @@ restored. Each is added to the restore's `listing`, with the AWS CLI command tha
 was in the backup.
 """
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Mapping
 from functools import partial

@@ -1,7 +1,5 @@
 """Translates the ids and ARNs of a backed-up cluster to those of the restored one. Pure."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple

@@ -3,8 +3,6 @@
 That copy is looked up when it is shown, because it may be newer than the partial backup, or be deleted since.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping
 from itertools import islice

@@ -5,8 +5,6 @@ auto-admin. Another run takes over only once the lease has ended and the tables'
 latter protects the commands of release 0.6.0, which have no lease.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress

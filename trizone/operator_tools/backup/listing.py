@@ -1,16 +1,14 @@
 """The list of what a cluster restore has brought back, disabled and left out."""
 
-from __future__ import annotations
-
 import shlex
-from typing import Literal, NamedTuple, TypeAlias
+from typing import Literal, NamedTuple
 
 import msgspec
 
 from trizone.toolkit.terminal.progress import ProgressCallback, ProgressEvent
 
-Kind: TypeAlias = Literal["table", "user", "backup", "stack", "mapping", "Kinesis destination", "replica"]
-State: TypeAlias = Literal["restored", "earlier", "disabled", "kept", "left out", "failed"]
+type Kind = Literal["table", "user", "backup", "stack", "mapping", "Kinesis destination", "replica"]
+type State = Literal["restored", "earlier", "disabled", "kept", "left out", "failed"]
 """The state "earlier" is restored at an earlier time than wanted, and "kept" is what the cluster has of its own."""
 
 

@@ -4,8 +4,6 @@ An empty mount point or a moved folder answers every call, and seems to hold no 
 shows that the archive is the real one, as it does for auto-admin (autoadmin/archive/claim.py).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from typing import Final

@@ -5,8 +5,6 @@ and ARNs. It does not update them where it disables or omits something, such as 
 until the template changes the property.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 

@@ -9,8 +9,6 @@ Nothing is deleted before the catalog's `BackupSchedule` marks it as discarded o
 finishes what a killed one has left.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """Reaches the internal tables of stacks and mappings through auto-admin, which needs no user's credentials."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from trizone.cluster.catalog.topology import Topology

@@ -5,8 +5,6 @@ at a time. A run that was taken for dead (lease.py) is marked as discarded there
 backup.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from contextlib import suppress

@@ -7,8 +7,6 @@ is the current copy of its catalog, and its `root` is its folder in the archive.
 Moments are *archive times*: milliseconds that never fall, even if the calendar is set back. 0 means none.
 """
 
-from __future__ import annotations
-
 import contextlib
 from typing import Final, NamedTuple
 

@@ -4,8 +4,6 @@ A backup is a record of the catalog. Auto-admin gives a new one its moment, copi
 `available`. It deletes the record of a backup that cannot be finished, and so may a user.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable
 from typing import Final

@@ -7,8 +7,6 @@ A stream's *label* is the timestamp that ends its ARN. `translation.labels` maps
 label. `listing` collects the outcomes and warnings that the restore reports.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from pathlib import Path
 

@@ -11,13 +11,11 @@ A table's *manifest* lists its archived objects. `find_manifest` gives the newes
 there is none, and the keys of any newer `damaged` ones. A `CatalogFile` has no `copy` if it cannot be read.
 """
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Iterable
 from dataclasses import dataclass, field
-from typing import Literal, NamedTuple, TypeAlias
+from typing import Literal, NamedTuple
 
 from msgspec.structs import replace
 
@@ -51,7 +49,7 @@ from trizone.operator_tools.backup.lacks import LackFinder, LackingTable
 from trizone.operator_tools.backup.sources import NOTHING, TablePast, backups_of, newer_objects_warning
 from trizone.toolkit.terminal.progress import ProgressCallback, ProgressEvent, ignore_progress
 
-Restorable: TypeAlias = Literal["yes", "partly", "no"]
+type Restorable = Literal["yes", "partly", "no"]
 
 
 @dataclass(frozen=True)

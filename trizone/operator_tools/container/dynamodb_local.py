@@ -1,7 +1,5 @@
 """Starts the image in place of DynamoDB Local's: turns that command line into one of `trizone container`."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Sequence

@@ -3,8 +3,6 @@
 The flags are those of "DynamoDB local usage notes" in the DynamoDB Developer Guide.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Sequence

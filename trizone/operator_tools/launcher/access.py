@@ -3,8 +3,6 @@
 The key file encrypts the users' secret access keys, which the cluster stores. `credentials` is a file of users.
 """
 
-from __future__ import annotations
-
 import os
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Runs a launcher in the background (`trizone up --detach`), and stops one (`trizone stop`)."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

@@ -1,7 +1,5 @@
 """Builds the settings and credentials of the cache process that `trizone up --dax` starts for DAX clients."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Mapping
 from pathlib import Path

@@ -1,13 +1,11 @@
 """Decides which processes (*members*) make up the cluster of `trizone up`, and writes the settings of each."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from msgspec.structs import asdict, replace
 
@@ -28,7 +26,7 @@ from trizone.operator_tools.launcher.access import Access
 from trizone.toolkit.local.data_directory import ClusterFile, DataDirectory, ProcessRecord
 from trizone.toolkit.local.ports import HOST
 
-Leaders: TypeAlias = Literal["spread", "gathered"]
+type Leaders = Literal["spread", "gathered"]
 """Whether the partitions' leaders are spread over all storage nodes, or kept together."""
 REPLACE_AFTER_S = 300.0
 """How long a storage node must be silent before its replicas are rebuilt on other nodes."""

@@ -1,7 +1,5 @@
 """Prepares a console's socket and address, for `trizone console` and the launcher. It does not load NiceGUI."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import secrets

@@ -6,8 +6,6 @@ that a later start with the wrong keys is refused. `root` is the data directory,
 In that record, `encryption_key` is the id of the key file's first key, and is empty unless a key file has been used.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """What `trizone up` prints when it is ready. Every command in it can be pasted into another terminal."""
 
-from __future__ import annotations
-
 import contextlib
 import shlex
 import socket

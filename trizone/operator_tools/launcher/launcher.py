@@ -10,8 +10,6 @@ it, so one that cannot use its data is only *unfit*, and is retried.
 Before clients are let in, it may deploy a *stack* (a CloudFormation template) and load a *seed* (initial items).
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import ipaddress

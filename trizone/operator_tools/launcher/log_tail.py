@@ -3,8 +3,6 @@
 Children write to their files by themselves, so a launcher that is slow or stopped never holds them up.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

@@ -1,7 +1,5 @@
 """`trizone logs`: the log files of `trizone up`, merged in the order of time."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys

@@ -1,7 +1,5 @@
 """Notices that a launcher's data directory is gone, so that no cluster goes on writing to deleted files."""
 
-from __future__ import annotations
-
 import asyncio
 
 from trizone.toolkit.local.data_directory import DataDirectory

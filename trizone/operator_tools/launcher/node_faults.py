@@ -6,8 +6,6 @@ Auto-admin is the launcher's child, so it finds the socket by its parent's pid (
 one connection open, and no other client is expected.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -1,7 +1,5 @@
 """The options of `trizone up`, and the checks that they pass before anything is written."""
 
-from __future__ import annotations
-
 import ipaddress
 import math
 import os

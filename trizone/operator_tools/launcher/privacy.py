@@ -4,8 +4,6 @@ Without a join token, anybody could start a router that checks none. The data di
 clients read the certificate authority in it, and a container's volume may belong to another user id.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import stat

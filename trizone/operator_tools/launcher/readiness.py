@@ -1,7 +1,5 @@
 """Waits until the processes of `trizone up` are ready, by polling them over HTTP as a load balancer would."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import ssl

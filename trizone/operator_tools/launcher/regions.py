@@ -7,8 +7,6 @@ so that regions can be stopped and started one by one.
 A *replicator* is the process that exchanges a region's changes to global tables with the other regions.
 """
 
-from __future__ import annotations
-
 import asyncio
 import fcntl
 import json

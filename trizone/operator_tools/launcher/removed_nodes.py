@@ -1,7 +1,5 @@
 """Finds the storage nodes of `trizone up` that `trizone node remove` took out of the cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 

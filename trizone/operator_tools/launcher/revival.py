@@ -5,8 +5,6 @@ twins' counts as their peers'. But no twin ever reported to this cluster's auto-
 replace the others. A node whose log is really shorter than that count is then refused again as it starts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import closing
 from pathlib import Path

@@ -5,8 +5,6 @@ record how far the seed has got, so that it is loaded only once. The child write
 `SERVED_FILE` replaces the first if the cluster serves clients before the seed is complete.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

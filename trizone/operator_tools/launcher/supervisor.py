@@ -1,7 +1,5 @@
 """Supervises one child process: starts it, restarts it when it dies, and stops it."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -4,8 +4,6 @@ The cluster has its own certificate authority. Each role gets a certificate for 
 the endpoint gets one with host names, for its clients' HTTPS.
 """
 
-from __future__ import annotations
-
 import socket
 from pathlib import Path
 

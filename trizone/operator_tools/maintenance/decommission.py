@@ -3,8 +3,6 @@
 Auto-admin does the work, and refuses to remove a node that has replicas. So this can be interrupted and repeated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from trizone.cluster.catalog.topology import NodePlace

@@ -1,7 +1,5 @@
 """Decodes a survey for the checks that precede maintenance. No I/O."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cached_property
 

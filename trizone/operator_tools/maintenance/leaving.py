@@ -1,7 +1,5 @@
 """Finds what would keep storage nodes from leaving the cluster, with every replica staying in its zone. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 
 from trizone.autoadmin.plans.disks import footprint

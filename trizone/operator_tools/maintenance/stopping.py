@@ -4,8 +4,6 @@ They may if each Raft group that they belong to keeps a majority that is *in syn
 grow while processes answer: in the second, a replica must follow the leader, and have what was committed in the first.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """Paces the commands that repeat a check until it passes."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from typing import Final

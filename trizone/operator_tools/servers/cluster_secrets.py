@@ -1,7 +1,5 @@
 """Creates a new cluster's id, join token and first user, for `trizone cluster init` and `generate`."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -5,8 +5,6 @@ from them and from the servers' file. They are synced before any server's folder
 that a server may have are never created again.
 """
 
-from __future__ import annotations
-
 import fcntl
 import shutil
 from collections.abc import Collection, Iterator, Mapping

@@ -3,8 +3,6 @@
 The layout is stored, so that a process keeps its name, port and folder however the file is reordered later.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import count
 from typing import Final

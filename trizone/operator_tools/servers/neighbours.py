@@ -5,8 +5,6 @@ and search domains, but it never asks again. Its own resolver keeps asking, but 
 written, and it drops a server that DNS has not known for some weeks. So a router with a name is listed once for each.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

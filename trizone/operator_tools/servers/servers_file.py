@@ -3,8 +3,6 @@
 Its names and paths end up in units, scripts and other programs' settings, so they may have only harmless characters.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
@@ -31,7 +29,7 @@ _FOLDER: Final = re.compile(r"(?:/[A-Za-z0-9_][A-Za-z0-9_.-]{0,100}){1,20}/?")
 _HIDDEN_FOLDERS: Final = ("home", "root", "tmp", "var/tmp", "run", "dev", "proc", "sys", "etc", "usr", "boot")
 """The unit hides these from its process, or they are no place for data."""
 
-_Count = Annotated[int, Meta(ge=0, le=PROCESSES_MAX)]
+type _Count = Annotated[int, Meta(ge=0, le=PROCESSES_MAX)]
 
 
 class BackupPlan(msgspec.Struct, frozen=True):

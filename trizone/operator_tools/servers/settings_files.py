@@ -1,7 +1,5 @@
 """Composes the settings file of each process, from the layout and the user's section [settings]. Pure."""
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Composes a server's systemd units, and the script that installs its folder."""
 
-from __future__ import annotations
-
 import shlex
 from importlib.resources import files
 from pathlib import PurePosixPath

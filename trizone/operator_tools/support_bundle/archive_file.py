@@ -1,7 +1,5 @@
 """Writes a support bundle's files as one compressed tar file, which only its owner can read."""
 
-from __future__ import annotations
-
 import errno
 import io
 import os

@@ -1,7 +1,5 @@
 """Asks a source that may fail or hang, and turns each failure into a sentence for a support bundle's summary."""
 
-from __future__ import annotations
-
 import asyncio
 import http.client
 import threading

@@ -1,7 +1,5 @@
 """The files of a support bundle while it is collected, and the list of what it lacks. Pure."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from itertools import count

@@ -1,7 +1,5 @@
 """Runs `trizone support-bundle`: collects the state of all regions of a cluster at once, and writes the bundle."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time

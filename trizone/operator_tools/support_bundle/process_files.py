@@ -4,8 +4,6 @@ A process normally sends all three in its *report*. A `NoAnswer` holds the reaso
 *feature level* is a number that says which cluster features a process's version supports.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from typing import Final

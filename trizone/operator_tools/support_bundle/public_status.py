@@ -1,7 +1,5 @@
 """Removes from a cluster's status all that can hold an item's key or value, for a support bundle. Pure."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import fields, replace
 from datetime import UTC, datetime

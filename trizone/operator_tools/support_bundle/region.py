@@ -7,14 +7,12 @@ The status gets half of the time, because it names the processes. Each of them t
 if that fails, another for its metrics port. The routers' requests and audit records get the time left.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import AsyncExitStack
 from pathlib import Path
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 import msgspec
 
@@ -39,7 +37,7 @@ from trizone.toolkit.client.status_model import Status
 from trizone.toolkit.client.target import Endpoint, SettingsFiles
 from trizone.toolkit.local.data_directory import ProcessRecord
 
-_ReadKept: TypeAlias = Callable[[Sequence[RouterClient]], tuple[object, list[str]]]
+type _ReadKept = Callable[[Sequence[RouterClient]], tuple[object, list[str]]]
 """Returns a file's content, and a sentence for each router that is missing from it. Raises ClientError."""
 
 

@@ -1,7 +1,5 @@
 """Reads one process for a support bundle: through a router, its metrics port or its settings file. All calls block."""
 
-from __future__ import annotations
-
 import http.client
 import ipaddress
 import tomllib

@@ -1,7 +1,5 @@
 """Writes the summary of a support bundle: the findings, which processes answered, and what is missing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

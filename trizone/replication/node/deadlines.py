@@ -3,8 +3,6 @@
 The storage node's election scheduler (storagenode/replicas/campaigns.py) uses it. Times are seconds on its clock.
 """
 
-from __future__ import annotations
-
 from heapq import heappop, heappush
 from math import inf
 

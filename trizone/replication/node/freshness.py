@@ -5,8 +5,6 @@ follower whose disk hangs hears every heartbeat. An idle partition stays level, 
 Only reads update this, so writes pay nothing for it.
 """
 
-from __future__ import annotations
-
 from trizone.replication.lease import NEVER
 from trizone.replication.state import State
 

@@ -7,8 +7,6 @@ infinity: a time before all others.
 Nothing here affects safety. Leases always expire in real time, without any extension.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict, deque
 from collections.abc import Hashable
 

@@ -8,8 +8,6 @@ computed from the journal's previous value. A submission may be sent any number 
 refused again, and so is one that was admitted, because its own first entry now lies after its base.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from typing import Final
 

@@ -5,8 +5,6 @@ and runs the applier. Each partition remembers the last position that it took, s
 deposed owner. An entry with `ends` dissolves the journal, and names the *survivor*: the region that keeps the table.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Sequence

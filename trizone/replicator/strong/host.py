@@ -11,8 +11,6 @@ a write or a *barrier*, the wait that precedes a consistent read.
 Without a journal in the catalog it does nothing.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Iterable

@@ -9,8 +9,6 @@ operator forces this region to go on alone. The state ENDING asks this region to
 the operator's order. `journal.voters` is empty until all three regions have created their copies.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Mapping, Sequence

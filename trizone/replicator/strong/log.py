@@ -8,8 +8,6 @@ A full disk refuses writes unless they are marked `adds_no_items`. The log uses 
 too, and counts their bytes in the head's *overdraft*. The first flush that finds room again resets it to 0.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Sequence

@@ -7,8 +7,6 @@ The election only keeps replicators from deposing each other over and over. Two 
 journal has a fencing token that lets only the latest one write (`store.py`). So no clock matters here.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any, Final
 

@@ -12,8 +12,6 @@ A node that has lost data is replaced, but a journal's voters are fixed. So the 
 3. It submits a barrier, which follows all that it has ever acknowledged. Once it has committed that, the mark goes.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 from collections.abc import Callable

@@ -16,8 +16,6 @@ In the core, `leading` is None unless this voter leads, `leader` is the leader's
 is the position up to which this voter's log is flushed.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field

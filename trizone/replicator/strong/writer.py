@@ -10,13 +10,11 @@ region had acknowledged before. A consistent read waits for one. Only after a ba
 as by a failed condition, or with a conflict. So writes that do not overlap in time never conflict.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Final, TypeAlias
+from typing import Final
 
 from trizone.cluster.failures import failed_action
 from trizone.cluster.requests.call import Call, StalePlanError
@@ -41,7 +39,7 @@ SUBMITTED_BYTES_MAX: Final = 16 << 20
 """No more writes are evaluated while submissions of this total size await their outcome."""
 STALE_RETRY_INTERVAL_S: Final = 0.02
 
-StrongAnswer: TypeAlias = Callable[[storage_pb2.ActionResult], None]
+type StrongAnswer = Callable[[storage_pb2.ActionResult], None]
 _BARRIER_PASSED: Final = storage_pb2.ActionResult(write=storage_pb2.WriteReply())
 
 

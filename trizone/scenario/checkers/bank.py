@@ -4,8 +4,6 @@ Each transfer also writes a *receipt* in the same transaction. At the end, the r
 agree with the replies that the clients got.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any

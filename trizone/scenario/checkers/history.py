@@ -1,17 +1,15 @@
 """Records clients' operations on items, with their times and results, as the input of the consistency checkers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from typing import Any, Final, Literal, TypeAlias
+from typing import Any, Final, Literal
 
 FOREVER: Final = float("inf")
 
-Kind: TypeAlias = Literal["get", "put", "replace", "add", "delete"]
+type Kind = Literal["get", "put", "replace", "add", "delete"]
 """`replace` is a put under the condition that the item is the one named by `expected`."""
 
-Value: TypeAlias = str | int | None
+type Value = str | int | None
 """An item's value for the checkers: a unique token, a counter's number, or None if the item does not exist."""
 
 

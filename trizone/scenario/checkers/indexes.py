@@ -1,7 +1,5 @@
 """Compares the rows of a secondary index with those that its table's items require."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 

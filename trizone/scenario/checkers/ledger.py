@@ -4,8 +4,6 @@ A write is *acknowledged*, or it failed for good and is *uncertain*: it may have
 later. A key with an uncertain write never gets another value, so that its final value is one of a known few.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field

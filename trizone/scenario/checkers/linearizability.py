@@ -5,8 +5,6 @@ success, False for a refusal, and None for an unknown outcome, in which case it 
 A "replace" is a put on the condition that the item has the value `expected`. A missing item has the value None.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 

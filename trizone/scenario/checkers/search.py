@@ -6,8 +6,6 @@ done, state) pairs already tried ("Testing for linearizability", 2017). An opera
 returned: it may take effect at any time after it began, or never.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Hashable, Iterator, Sequence
 from typing import Final, Protocol

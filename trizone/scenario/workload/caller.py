@@ -4,8 +4,6 @@ A *call* is a request with its retries, and is *abandoned* if none succeeds in t
 thread waits for a success.
 """
 
-from __future__ import annotations
-
 import math
 import threading
 import uuid

@@ -5,8 +5,6 @@ The bank clients move money in transactions, each of which also writes a *receip
 `CheckEvidence`, whose `violate` fails its check, and whose `doubt` leaves the check undecided.
 """
 
-from __future__ import annotations
-
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator

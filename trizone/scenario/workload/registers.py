@@ -1,7 +1,5 @@
 """The clients that write and read one item at the same time, to see whether strong reads are linearizable."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager

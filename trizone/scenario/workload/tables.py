@@ -3,8 +3,6 @@
 A table's name contains the name of its run's lease, which expires when the run dies.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """The workload's clients that move money between accounts and read them all, to check that transactions are atomic."""
 
-from __future__ import annotations
-
 import uuid
 from collections import deque
 from collections.abc import Iterable

@@ -7,8 +7,6 @@ Each client records its acknowledged and uncertain writes in a `Ledger`, which g
 `driver.py` calls `step` repeatedly during the run, and `audit` with the result of a final scan.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Mapping
 from itertools import count

@@ -7,8 +7,6 @@ of a TimeoutError: it tells the user whether the clock has moved.
 `readers` are the consumers of its changes, such as indexes and other regions, each with its position in the log.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from typing import Final

@@ -5,11 +5,9 @@ needs them, as before a node's failure. This module drives those membership chan
 are passed as functions, because a restart replaces them.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
-from typing import Final, TypeAlias
+from typing import Final
 
 from trizone.autoadmin.catalog.lazy_partitions import BATCH_SIZE
 from trizone.autoadmin.service import AutoAdmin
@@ -20,7 +18,7 @@ from trizone.storagenode.node import StorageNode
 POLL_INTERVAL_S: Final = 0.001
 STALL_TIMEOUT_S: Final = 20.0
 
-_Nodes: TypeAlias = Callable[[], Sequence[StorageNode]]
+type _Nodes = Callable[[], Sequence[StorageNode]]
 
 
 async def add_all_followers(admin: Callable[[], AutoAdmin], nodes: _Nodes, *, for_good: bool) -> None:

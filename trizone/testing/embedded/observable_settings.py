@@ -1,7 +1,5 @@
 """The settings that `trizone.Cluster` accepts, by service: those whose effect a client can observe."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, get_type_hints
 

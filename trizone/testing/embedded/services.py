@@ -4,8 +4,6 @@
 partitions, each starts with one replica, and gets its followers only when a test needs them (`followers.py`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Mapping

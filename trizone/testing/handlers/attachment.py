@@ -4,8 +4,6 @@ As in Lambda, a mapping connects a table's stream to a function. Routers deliver
 of a `Local` one are delivered by its owner, the process that holds its lease. All requests raise ApiError.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

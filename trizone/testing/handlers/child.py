@@ -4,8 +4,6 @@ The process fetches events and posts results through its own Runtime API (`runti
 every process that it has started.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

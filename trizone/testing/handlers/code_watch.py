@@ -3,8 +3,6 @@
 It polls the files in the handler's folder, in its layers and in its build, and those that went into its bundle.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time

@@ -1,7 +1,5 @@
 """Finds a Lambda handler on the user's machine, and defines the command and environment of its processes."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Mapping, Sequence

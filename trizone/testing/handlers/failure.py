@@ -1,7 +1,5 @@
 """Explains to its author why a call of a Lambda handler failed, with advice if a module is missing."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -8,8 +8,6 @@ Only one process at a time delivers a mapping's batches: its owner, which holds 
 this process is the owner. The mapping's saved `progress` names the owner as "host:pid/token".
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass

@@ -6,8 +6,6 @@ progress, the saved checkpoints, has reached the end of a listing of the stream'
 This runs on the cluster's loop, and calls its router directly.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Compiled packages work only with the version of Python that they were made for. 
 function's `Runtime`, and only then does a handler get Trizone's own Python.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

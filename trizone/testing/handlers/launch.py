@@ -4,8 +4,6 @@ Lambda has the code in /var/task and the layers in /opt, so search paths that na
 The process runs `python_runner.py` or `node_runner.mjs`, which read their settings as JSON from one variable.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import secrets

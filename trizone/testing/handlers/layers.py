@@ -1,7 +1,5 @@
 """Lambda's layers: merges them into a folder that stands for /opt, and names the search paths in it."""
 
-from __future__ import annotations
-
 import os
 import re
 import zipfile

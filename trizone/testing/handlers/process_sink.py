@@ -1,7 +1,5 @@
 """Delivers batches of stream records to a Lambda handler in child processes, one for each concurrent call."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 import uuid

@@ -4,8 +4,6 @@ Every path begins with a secret that only the process's environment has. So othe
 neither read an event nor post a result.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hmac
 import secrets

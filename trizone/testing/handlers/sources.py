@@ -4,8 +4,6 @@ That is its source as it is, the output of the project's last build, or its entr
 project's own esbuild or TypeScript compiles it when the process starts.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil
@@ -15,11 +13,11 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import islice
 from pathlib import Path
-from typing import Any, Final, Literal, NamedTuple, TypeAlias
+from typing import Any, Final, Literal, NamedTuple
 
 from trizone.errors import SetupError
 
-Runtime: TypeAlias = Literal["python", "node"]
+type Runtime = Literal["python", "node"]
 SUFFIXES: Final[Mapping[Runtime, tuple[str, ...]]] = {"python": (".py",), "node": (".js", ".mjs", ".cjs")}
 TYPESCRIPT: Final = (".ts", ".mts", ".cts", ".tsx")
 ENTRIES_MAX: Final = 20_000

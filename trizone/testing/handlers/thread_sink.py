@@ -1,7 +1,5 @@
 """Delivers batches of stream records to a test's function, in threads, so that it may block and call the cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import sys
@@ -11,7 +9,7 @@ import traceback
 import uuid
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import orjson
 
@@ -19,7 +17,7 @@ from trizone.dynamo.triggers.batches import NotCalled, Outcome, Raised, RecordBa
 from trizone.testing.handlers.python_runner import Context, result_json
 from trizone.testing.handlers.threads import in_daemon_thread
 
-Function: TypeAlias = Callable[[Any, Any], object]
+type Function = Callable[[Any, Any], object]
 ERRORS_KEPT: Final = 1_000
 CALLS_AT_ONCE: Final = 32
 

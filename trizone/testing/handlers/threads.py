@@ -3,8 +3,6 @@
 Unlike the threads of `asyncio.to_thread`, these delay neither the shutdown of an event loop nor Python's exit.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable

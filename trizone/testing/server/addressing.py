@@ -1,7 +1,5 @@
 """Reads from a request its owner: the access key and region that select one of the test server's clusters. Pure."""
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple
 

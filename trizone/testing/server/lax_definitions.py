@@ -4,14 +4,12 @@ A lenient server also sends the corrected definition, and answers with that resu
 accepts is never changed, and the rules are not even imported before the first refusal.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import re
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Final, TypeAlias
+from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import unquote
 
 import orjson
@@ -32,7 +30,7 @@ TEXT_MAX: Final = 2_000
 BODY_BYTES_MAX: Final = 1 << 20
 _REFUSED: Final = re.compile(rb'"__type": ?"[^"]*#(?:Validation|LimitExceeded)Exception"')
 _BUSY: Final = f"{REASON_HEADER}: {Reason.BUSY}\r\n".encode()
-_Send: TypeAlias = Callable[[Tenant, HttpRequest, Respond], None]
+type _Send = Callable[[Tenant, HttpRequest, Respond], None]
 
 
 class LaxDefinitions:

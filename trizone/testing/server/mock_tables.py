@@ -4,8 +4,6 @@ When a test deploys a template to moto, `trizone.testing.redirect.moto_stacks` s
 that the table also exists in the test server's cluster, the tenant.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import uuid

@@ -1,10 +1,8 @@
 """The options of the test server, and the settings that it passes to its clusters."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Final, Literal, TypeAlias
+from typing import Any, Final, Literal
 
 from trizone.cluster.configuration import implied_by
 from trizone.cluster.runtime.text_files import closest, suggestion
@@ -14,7 +12,7 @@ from trizone.operator_tools.launcher.composition import overridden
 from trizone.testing.embedded.observable_settings import ADMIN_SETTINGS, NODE_SETTINGS, ROUTER_SETTINGS
 from trizone.toolkit.client.router_client import RouterClient
 
-Prepare: TypeAlias = Callable[[RouterClient], None]
+type Prepare = Callable[[RouterClient], None]
 """Gives a new cluster the tables and items of --stack and --seed. It blocks, and raises CommandError or ClientError."""
 HTTP_SETTINGS: Final = ("page_origins", "console_url", "root_status")
 OWN_SETTINGS: Final = ("faults", "log_level", "log_format", *HTTP_SETTINGS)

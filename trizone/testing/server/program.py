@@ -1,7 +1,5 @@
 """`trizone run`: runs a user's command beside the test server."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from functools import partial

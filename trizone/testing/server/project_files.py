@@ -1,7 +1,5 @@
 """Reads the files that may configure the tox or pytest which the command of `trizone run` starts."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections import deque

@@ -4,8 +4,6 @@ It copies the loader, `redirect/outside.py`, into a temporary folder, and names 
 plugin then starts its own server.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """Collects the distinct requests that the test server has refused as invalid, for the summary of a failed run."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

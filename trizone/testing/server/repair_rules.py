@@ -5,12 +5,10 @@ as advice to the fixture's author. No rule changes a definition that DynamoDB ac
 refuses it too. tests/support/suites/lax_definitions.py sends generated definitions to both.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any, Final, NamedTuple, TypeAlias, get_args
+from typing import Any, Final, NamedTuple, get_args
 
 from trizone.api.tables.index_checks import LOCAL_INDEXES_MAX, PROJECTED_ATTRIBUTES_MAX
 from trizone.api.tables.table_checks import CAPACITY_UNITS_MAX, TABLE_CLASSES
@@ -19,7 +17,7 @@ from trizone.api.tables.update_rules import check_changes, creates_or_deletes
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import StreamView, Table
 
-Json: TypeAlias = dict[str, Any]
+type Json = dict[str, Any]
 GLOBAL: Final = "GlobalSecondaryIndexes"
 LOCAL: Final = "LocalSecondaryIndexes"
 UPDATES: Final = "GlobalSecondaryIndexUpdates"
@@ -80,7 +78,7 @@ class _Definition:
             yield _named(index), index
 
 
-_Rule: TypeAlias = Callable[[_Definition], Iterator[str]]
+type _Rule = Callable[[_Definition], Iterator[str]]
 
 
 def repaired(request: object, table: Table | None = None, *, was_busy: bool = False) -> Repair | None:
@@ -344,7 +342,7 @@ def _stream(draft: _Definition) -> Iterator[str]:
         return
     view = given.get("StreamViewType")
     if view or given.get("StreamEnabled"):
-        view = view if view in get_args(StreamView) else "KEYS_ONLY" if view else "NEW_AND_OLD_IMAGES"
+        view = view if view in get_args(StreamView.__value__) else "KEYS_ONLY" if view else "NEW_AND_OLD_IMAGES"
         if view != given.get("StreamViewType") or not given.get("StreamEnabled"):
             draft.body["StreamSpecification"] = {"StreamEnabled": True, "StreamViewType": view}
             yield f"give the stream StreamEnabled true and the StreamViewType {view}"

@@ -3,8 +3,6 @@
 The functions raise ApiError.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from typing import Final

@@ -4,8 +4,6 @@ Release 0.4.0 did not deploy such tables, so its suites had to do both. The clus
 its refusal is reconsidered, once for each table and operation.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import closing, suppress

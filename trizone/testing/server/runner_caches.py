@@ -3,8 +3,6 @@
 Most of these tools do not count the endpoint or the server's data among a test's inputs.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import secrets

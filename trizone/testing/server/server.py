@@ -4,8 +4,6 @@ The test server keeps temporary clusters in one process. It writes the same file
 other commands can find it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ipaddress
 import logging

@@ -3,8 +3,6 @@
 A tenant may have a seed, the initial tables and items that the function `prepare` loads before any request is served.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import re

@@ -4,8 +4,6 @@ All regions of an access key share a clock, which tests can advance. A reset eit
 empties it for reuse. An emptied cluster `is_idle` until it is asked for again.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import re

@@ -4,8 +4,6 @@ There are two ways, because each has a gap. A plugin reaches every environment, 
 PYTHONPATH. TOX_OVERRIDE needs no PYTHONPATH, but only reaches the sections that are found beforehand.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Runs the user's command of `trizone run`, and passes signals on to it."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """What `trizone status` says about scheduled cluster backups, and about the quota of all backups. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Final

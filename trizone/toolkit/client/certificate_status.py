@@ -1,7 +1,5 @@
 """Describes the certificates whose renewal is due, for the status. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final

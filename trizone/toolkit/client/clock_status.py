@@ -4,8 +4,6 @@ The *region's time* is the one on which the clocks of two zones agree. While the
 data by its age, because a wrong clock could delete it early. `trizone status` shows both problems.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final, Literal

@@ -5,8 +5,6 @@ it the cluster's settings, so it calls the processes directly. With an endpoint 
 commands are unavailable. A *survey* is the raw reports of all processes, from which the status is computed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Tells AWS, Trizone and other servers apart, for the commands that write items in bulk."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final, Literal
 

@@ -1,7 +1,5 @@
 """Arranges the nodes' bytes on disk in rows, for the status and the console. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 

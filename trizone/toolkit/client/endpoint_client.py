@@ -1,7 +1,5 @@
 """The client of any DynamoDB endpoint, under `trizone table copy` and `trizone table backfill`."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Collection, Mapping
 from itertools import count

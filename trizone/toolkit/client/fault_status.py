@@ -1,7 +1,5 @@
 """Describes the injected faults for the status, and finds those that explain a missing node. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from math import ceil

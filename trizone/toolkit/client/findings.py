@@ -4,13 +4,11 @@ Each of the `RULES` maps a status to *findings*. `trizone status`, its `--check`
 the drill all show that one list, and judge nothing themselves. A new kind of trouble is a new rule.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from typing import Final, Literal, TypeAlias
+from typing import Final, Literal
 
 from trizone.cluster.catalog.splits import INTERNAL_NAME
 from trizone.toolkit.client import room_status
@@ -22,7 +20,7 @@ from trizone.toolkit.client.sickness_status import describe_impairments
 from trizone.toolkit.client.status_model import REPLICAS, Status, health_of, notices
 from trizone.toolkit.terminal.text import counted
 
-Severity: TypeAlias = Literal["unavailable", "degraded", "warning", "note"]
+type Severity = Literal["unavailable", "degraded", "warning", "note"]
 SEVERITIES: Final[tuple[Severity, ...]] = ("unavailable", "degraded", "warning", "note")
 """The worst comes first. With "unavailable", some reads or writes of items fail. A note leaves a cluster healthy."""
 PARTITIONS_NAMED: Final = 5

@@ -1,17 +1,15 @@
 """Chooses the credentials and region for an endpoint that may be DynamoDB itself."""
 
-from __future__ import annotations
-
 import ipaddress
 import os
 import re
 from collections.abc import Callable
-from typing import Any, TypeAlias
+from typing import Any
 
 from trizone.errors import CommandError
 from trizone.toolkit.client.target import Endpoint
 
-Identity: TypeAlias = Callable[[], dict[str, str]]
+type Identity = Callable[[], dict[str, str]]
 """Gives the AWS variables for the next request, since temporary credentials are renewed. Raises CommandError."""
 _LOCAL_SUFFIXES = (".localhost", ".local", ".localdomain", ".internal", ".localhost.localstack.cloud")
 _AWS_DOMAINS = (

@@ -4,8 +4,6 @@ Each router is asked at an address of its own if this machine reaches one. Other
 and again, on new connections, until every router has answered or the tries are used up.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Lists the links between regions that are not intact, for `trizone status` and the console."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 

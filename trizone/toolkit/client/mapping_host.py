@@ -4,8 +4,6 @@ A *consumer* passes a stream's records to a handler. It reads them and saves its
 a router. `trizone.cluster.consumer.remote.RemoteHost` encodes those calls, and this module sends them over HTTP.
 """
 
-from __future__ import annotations
-
 import os
 from collections import ChainMap
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Calls Lambda's operations on event source mappings, and Trizone's extensions of them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 from urllib.parse import quote, urlencode

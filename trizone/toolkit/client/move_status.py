@@ -1,7 +1,5 @@
 """Lists the replicas and leaders that are moving to another node, each with its reason. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from math import ceil

@@ -3,8 +3,6 @@
 Such nodes still join, since each of these settings can also be intended.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Keeps requests within a limit on capacity units. `table copy` and `table backfill` scan with `paced_pages`."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Iterator

@@ -4,8 +4,6 @@ Such a node is slower with cold data, but healthy. A rolling upgrade under an ol
 this is a note, which `trizone status --check` passes over.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """Finds the processes that have stopped and the replicas that do not work, for the status. No I/O."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Encodes requests and decodes responses of CloudFormation's Query protocol, which takes forms and returns XML."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 from urllib.parse import urlencode

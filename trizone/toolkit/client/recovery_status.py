@@ -1,7 +1,5 @@
 """What `trizone status` says about a forced recovery: that one runs, or that one may be needed. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Calls the replicators, the processes that copy global tables between regions. All functions raise ClientError."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from pathlib import Path

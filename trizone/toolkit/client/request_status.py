@@ -1,7 +1,5 @@
 """Lists the tables whose requests keep failing through the cluster's own fault, as the routers report them. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """Finds the storage nodes that are about to lose their room to recover, and the tables that fill them. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """The client of one router: DynamoDB's API, and Trizone's admin routes."""
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import re

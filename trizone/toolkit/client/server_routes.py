@@ -3,8 +3,6 @@
 They are public: see docs/using/test-server.md.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

@@ -4,8 +4,6 @@ An *impaired* node runs and votes, but gets no leaders, reads or new replicas wh
 node keeps its work, because other zones are slow too. `trizone status` shows both.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import islice

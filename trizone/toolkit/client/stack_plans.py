@@ -1,11 +1,9 @@
 """Turns a CloudFormation change set into the plan that `trizone stack deploy` shows, checks and applies."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import orjson
 
@@ -14,7 +12,7 @@ from trizone.formats.templates.errors import TemplateError
 from trizone.formats.templates.files.loading import LoadedTemplate
 from trizone.toolkit.terminal.text import printable
 
-Members: TypeAlias = dict[str, Any]
+type Members = dict[str, Any]
 """A decoded structure of CloudFormation's API."""
 
 NAME_ADVICE: Final = "Give this project's stack another --name, or give this name to replace that stack."

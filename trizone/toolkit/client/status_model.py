@@ -5,8 +5,6 @@ The catalog says where replicas should be (their *places*), and the reports say 
 no items. Start reading at `status_of`.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,11 +1,9 @@
 """Finds a command's *target*, the cluster that it works on, from --data, --port, --endpoint and --config."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 from urllib.parse import urlsplit
 
 from trizone.cluster.runtime.image import container_port
@@ -38,7 +36,7 @@ class SettingsFiles(NamedTuple):
     paths: Sequence[str]
 
 
-Target: TypeAlias = Path | Endpoint | SettingsFiles
+type Target = Path | Endpoint | SettingsFiles
 """A path is the data directory of `trizone up`."""
 
 

@@ -4,8 +4,6 @@ Each router records its requests in a *feed*. A poll sends the cursors of all kn
 requests from whichever router answers. Several routers may share an endpoint, so reaching all takes repeated polls.
 """
 
-from __future__ import annotations
-
 import atexit
 import socket
 import threading

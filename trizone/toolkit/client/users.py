@@ -1,7 +1,5 @@
 """Reads and updates the users in a running cluster's catalog, and encrypts their secrets."""
 
-from __future__ import annotations
-
 import base64
 import os
 import time

@@ -1,7 +1,5 @@
 """What `trizone status` says about recovery windows with gaps. The API shows only their newest period. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import batched

@@ -1,7 +1,5 @@
 """Lists the running jobs, backups and snapshots, each with its progress and remaining time. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 

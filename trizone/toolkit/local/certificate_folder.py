@@ -4,8 +4,6 @@ A renewed certificate keeps its key, also the authority's. Old and new files the
 be copied in any order, and a process can restart in between.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import stat

@@ -4,8 +4,6 @@ It writes ca.pem, ca-key.pem, NAME.pem and NAME-key.pem into one folder. Only th
 needed only for signing, not by the cluster, and is best stored elsewhere.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import os
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Stores and locks a checkpoint: the saved progress from which a long command, such as a copy, resumes."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 from contextlib import AbstractContextManager

@@ -4,8 +4,6 @@ The file is JSON: {"format": …, "crc32": …, "checkpoint": …}. The checksum
 with sorted keys. Each command numbers its own formats.
 """
 
-from __future__ import annotations
-
 import zlib
 from typing import Any
 

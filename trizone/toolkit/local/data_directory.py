@@ -8,8 +8,6 @@ config/ logs/  one file per process, and logs/launcher.log
 nodes/ auto-admin*/  what the services store
 """
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os
@@ -17,7 +15,7 @@ import shlex
 import time
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
-from typing import Annotated, Any, Literal, TypeAlias
+from typing import Annotated, Any, Literal
 
 import msgspec
 from msgspec import Meta
@@ -35,7 +33,7 @@ OWN_NAMES = {"lock", "config", "logs", "archive"}
 LOCK_TIMEOUT_S = 3.0
 """How long to wait for the lock. After a launcher was killed, its children need a moment to exit."""
 
-Auth: TypeAlias = Literal["off", "warn", "enforce"]
+type Auth = Literal["off", "warn", "enforce"]
 Ports = dict[str, dict[str, Annotated[int, Meta(ge=1, le=65_535)]]]
 """The content of ports.json: ports by process and purpose."""
 

@@ -7,8 +7,6 @@ To be listed, the launcher also holds a *claim*: a folder that stays locked whil
 the launcher's process, so `trizone stop` needs neither the data directory nor an answer.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import ipaddress

@@ -3,8 +3,6 @@
 Nothing but the names is copied, so no key, role, single sign-on or credential process reaches the program.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Writes a file that a user has asked a command for."""
 
-from __future__ import annotations
-
 import errno
 import os
 import shutil

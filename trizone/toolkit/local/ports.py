@@ -1,7 +1,5 @@
 """Chooses free ports for the processes of a local cluster, and holds the one that its routers share."""
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import random

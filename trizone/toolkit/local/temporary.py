@@ -1,7 +1,5 @@
 """Temporary data folders: in memory if there is space, and cleaned up even if their owner was killed."""
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os

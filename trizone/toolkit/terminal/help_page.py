@@ -4,8 +4,6 @@ An option's help is a phrase that begins with a verb. The page adds its choices,
 and the parser's default. A default that is decided later is written into the help, as "(default: …)".
 """
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import textwrap

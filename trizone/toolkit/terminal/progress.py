@@ -4,12 +4,10 @@ An engine, such as an import or a restore, takes a `ProgressCallback` and prints
 `print_progress`; the console and `Cluster` pass their own.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Callable, Collection
-from typing import Final, Literal, NamedTuple, TypeAlias
+from typing import Final, Literal, NamedTuple
 
 from trizone.cluster.forecast import Forecast, outlook
 from trizone.toolkit.terminal.text import printable, progress_bar
@@ -27,7 +25,7 @@ class ProgressEvent(NamedTuple):
     """For a status: how much of the work is done, from 0 to 1, if that is known."""
 
 
-ProgressCallback: TypeAlias = Callable[[ProgressEvent], None]
+type ProgressCallback = Callable[[ProgressEvent], None]
 NO_STATUS: Final = ProgressEvent("status", "")
 """Removes the status. An engine sends it when its work ends, for whatever reason."""
 

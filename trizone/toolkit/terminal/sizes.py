@@ -1,7 +1,5 @@
 """Formats the sizes of tables and items for people. Pure."""
 
-from __future__ import annotations
-
 _UNITS = ("bytes", "KB", "MB", "GB", "TB")
 
 

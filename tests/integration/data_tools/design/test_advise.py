@@ -1,7 +1,5 @@
 """`trizone design advise`: real requests become patterns, with their real units, and warnings."""
 
-from __future__ import annotations
-
 import json
 import signal
 import subprocess

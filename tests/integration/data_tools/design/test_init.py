@@ -1,7 +1,5 @@
 """`trizone design init`: each kind of source gives a design whose patterns work."""
 
-from __future__ import annotations
-
 import errno
 import json
 import tomllib

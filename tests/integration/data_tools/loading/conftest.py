@@ -1,7 +1,5 @@
 """The fixtures of the tests of `trizone table copy`."""
 
-from __future__ import annotations
-
 import os
 import signal
 

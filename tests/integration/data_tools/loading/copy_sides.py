@@ -1,7 +1,5 @@
 """The source and the destination of a copy: clusters behind proxies on loopback, whose responses a test can change."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import threading

@@ -1,7 +1,5 @@
 """`trizone table backfill` against a cluster, with conflicts, faults and interruptions."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

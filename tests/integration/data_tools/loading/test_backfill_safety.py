@@ -1,7 +1,5 @@
 """The warnings, the question and the undo of `trizone table backfill`, against a cluster."""
 
-from __future__ import annotations
-
 import io
 import os
 import resource

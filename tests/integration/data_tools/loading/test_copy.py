@@ -1,7 +1,5 @@
 """`trizone table copy`, from a cluster and from a scripted server on loopback."""
 
-from __future__ import annotations
-
 import json
 import sys
 import threading

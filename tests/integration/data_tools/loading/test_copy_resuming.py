@@ -1,7 +1,5 @@
 """`trizone table copy` outlasts outages and expired credentials, and resumes only where that is safe."""
 
-from __future__ import annotations
-
 import errno
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """`trizone table copy` accepts every table that DynamoDB allows, and names what its copy lacks."""
 
-from __future__ import annotations
-
 import base64
 import json
 import time

@@ -1,7 +1,5 @@
 """`table copy` and `table import` write to AWS only when told to, and warn of other servers. All are on loopback."""
 
-from __future__ import annotations
-
 import json
 import socket
 from pathlib import Path

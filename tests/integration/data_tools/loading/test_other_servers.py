@@ -1,7 +1,5 @@
 """`trizone table export` and `import` with a small server that is not Trizone."""
 
-from __future__ import annotations
-
 import json
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer

@@ -1,7 +1,5 @@
 """Seeds of `trizone up`, `Cluster` and the fixtures."""
 
-from __future__ import annotations
-
 import json
 import os
 import socket

@@ -1,7 +1,5 @@
 """Connects to a launched cluster, and uses a table there."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import boto3

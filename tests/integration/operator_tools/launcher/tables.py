@@ -1,7 +1,5 @@
 """Small tables and their items, through boto3."""
 
-from __future__ import annotations
-
 import uuid
 from typing import Any
 

@@ -1,7 +1,5 @@
 """`trizone up --detach` and the commands that go with it, on real processes."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """`trizone.Cluster` syncs nothing of its own, yet killed nodes keep every write, and its archive is synced."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from unittest.mock import patch

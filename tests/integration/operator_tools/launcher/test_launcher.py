@@ -1,7 +1,5 @@
 """`trizone up` and `trizone status` on real processes."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

@@ -1,7 +1,5 @@
 """`trizone up` and the fixtures, in processes that lack Linux's calls (tests/support/like_macos)."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

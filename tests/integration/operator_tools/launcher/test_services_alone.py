@@ -1,7 +1,5 @@
 """Each service by itself, as on several servers: told by files and the environment, telling what is wrong."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """`trizone stop` after Ctrl-Z, and after the data directory was deleted, moved or replaced."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

@@ -1,7 +1,5 @@
 """`trizone up --tls`: everything is served as without, and nobody gets in who has no certificate of the cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

@@ -1,7 +1,5 @@
 """Runs `trizone support-bundle`, and reads the file that it writes."""
 
-from __future__ import annotations
-
 import json
 import tarfile
 import uuid

@@ -1,7 +1,5 @@
 """`trizone.Cluster`: the whole cluster inside a test's own process."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import urllib.request

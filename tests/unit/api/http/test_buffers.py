@@ -1,7 +1,5 @@
 """Large bodies wait in their sockets, and replies to slow readers are bounded."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any, cast
 

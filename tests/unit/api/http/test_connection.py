@@ -1,7 +1,5 @@
 """The HTTP front: framing, order, bounds, and the ends of connections."""
 
-from __future__ import annotations
-
 import asyncio
 import gzip
 import zlib

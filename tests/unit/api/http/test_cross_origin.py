@@ -1,7 +1,5 @@
 """What a browser is told about who may call: pages of this machine, those that a setting names, and no others."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.fakes.router_http import Client, HttpAnswer, post

@@ -1,7 +1,5 @@
 """Bounds on what clients may take: connections, requests per second, bytes of bodies that are arriving."""
 
-from __future__ import annotations
-
 import gzip
 from typing import Any, cast
 

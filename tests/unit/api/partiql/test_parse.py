@@ -1,7 +1,5 @@
 """Statements to trees, and DynamoDB's texts for those that are none (numbers are those of the collected cases)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

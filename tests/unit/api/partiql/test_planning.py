@@ -1,7 +1,5 @@
 """Which rows a statement reads, how they are called in the answer, and where a token goes on."""
 
-from __future__ import annotations
-
 from base64 import b64decode, b64encode
 from typing import Any
 

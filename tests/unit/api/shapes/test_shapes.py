@@ -1,7 +1,5 @@
 """Shapes of requests: types first, then constraints, in DynamoDB's words; and the model that they come from."""
 
-from __future__ import annotations
-
 import json
 import runpy
 from pathlib import Path

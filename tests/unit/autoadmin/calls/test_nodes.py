@@ -1,7 +1,5 @@
 """Which nodes may be emptied and forgotten, and what is said of them."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.samples.autoadmin import create, nodes, report, sample_catalog, sample_table

@@ -1,7 +1,5 @@
 """Every change of auto-admin's catalog."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Global indexes in the catalog: tables of their own, made, filled and dropped with the table that they belong to."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -1,7 +1,5 @@
 """Who founds a group of auto-admin's members, who joins it, and how lost members are exchanged."""
 
-from __future__ import annotations
-
 from itertools import permutations
 
 from trizone.autoadmin.consensus.founding import Join, MemberInfo, founding, join, next_change

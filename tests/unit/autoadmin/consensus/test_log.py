@@ -1,7 +1,5 @@
 """A member's copy of the log: what is durable when, what is trimmed, and what a write that fails leaves."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What a member brings to another, and how it goes on when that fails."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Coroutine
 from typing import Any, cast

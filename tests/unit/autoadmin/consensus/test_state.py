@@ -1,7 +1,5 @@
 """What a member of auto-admin keeps durably."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 from collections.abc import Callable, Iterator

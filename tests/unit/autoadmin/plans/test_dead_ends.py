@@ -4,8 +4,6 @@ A *log replica* stores only the log, and votes in place of a lost replica until 
 tells a node to delete a replica. The node ignores it if the replica knows a newer membership than the order names.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Auto-admin plans no replicas and no leaders for nodes that are short of disk space."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.samples.autoadmin import nodes

@@ -1,7 +1,5 @@
 """Auto-admin spares slow nodes, and treats those whose disks hang like silent ones."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.samples.autoadmin import nodes

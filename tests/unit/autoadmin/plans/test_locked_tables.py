@@ -1,7 +1,5 @@
 """Changes of membership that wait for a table's keys do not keep other partitions from healing."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

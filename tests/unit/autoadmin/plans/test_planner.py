@@ -1,7 +1,5 @@
 """Where new partitions go, and what is planned from what nodes report."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

@@ -1,7 +1,5 @@
 """What is planned when nodes fall silent, are drained, return or come anew; and where leaders go."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

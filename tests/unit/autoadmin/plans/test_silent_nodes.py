@@ -1,7 +1,5 @@
 """A log replica stands in for a silent node within seconds, and nothing is copied until that node is lost."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests how auto-admin builds its view of the nodes from their full and partial reports."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """Damage to any byte of the archive's objects is either found or harmless."""
 
-from __future__ import annotations
-
 import os
 
 import msgspec

@@ -1,7 +1,5 @@
 """Cluster backups with large stacks, in listings and forks."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from random import Random

@@ -1,7 +1,5 @@
 """Which times a series of jumps leaves in doubt, and that the record of them stays small."""
 
-from __future__ import annotations
-
 import pytest
 
 from trizone.cluster.archive.periods import Period

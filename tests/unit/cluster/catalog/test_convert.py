@@ -1,7 +1,5 @@
 """Protobuf ⇄ ours loses nothing."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.samples.tables import table

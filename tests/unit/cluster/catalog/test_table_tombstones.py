@@ -1,7 +1,5 @@
 """What the tombstone of a deleted global table may do to another region's table, and how it is stored."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.samples.autoadmin import CLUSTER, create, nodes, sample_catalog, sample_table

@@ -1,7 +1,5 @@
 """Catalog and topology as an immutable view."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

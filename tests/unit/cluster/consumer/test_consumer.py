@@ -1,7 +1,5 @@
 """The consumer's timing and bounds, under virtual time and against a host in memory."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 from itertools import count

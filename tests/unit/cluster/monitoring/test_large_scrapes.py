@@ -1,7 +1,5 @@
 """A scrape with a sample for each of many tables does not hold up the event loop."""
 
-from __future__ import annotations
-
 import asyncio
 
 from prometheus_client import CollectorRegistry, Gauge, generate_latest

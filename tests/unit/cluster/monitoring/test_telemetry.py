@@ -1,7 +1,5 @@
 """Logs, metrics and the status server."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

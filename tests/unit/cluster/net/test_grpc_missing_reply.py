@@ -1,7 +1,5 @@
 """A gRPC call can end with status OK and no message. Callers must get a transport error, not None."""
 
-from __future__ import annotations
-
 import asyncio
 
 import grpc

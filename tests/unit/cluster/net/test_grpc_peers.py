@@ -1,7 +1,5 @@
 """What a process notices when the process at the other end is killed."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 import sys

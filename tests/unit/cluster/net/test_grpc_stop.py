@@ -1,7 +1,5 @@
 """A server stops while a peer has not finished its HTTP/2 handshake. With grpcio 1.78, that kills the process."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

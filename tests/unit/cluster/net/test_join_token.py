@@ -1,7 +1,5 @@
 """The join token keeps out whoever has access to the network and nothing else."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import AsyncIterator
 

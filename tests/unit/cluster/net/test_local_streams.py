@@ -1,7 +1,5 @@
 """Streams by a socket of this machine: who gets in, who has to wait, and when gRPC carries a stream instead."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import struct

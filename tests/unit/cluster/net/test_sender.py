@@ -1,7 +1,5 @@
 """What gathers leaves together, nothing is lost or overtaken where the stream has no room, and an end is told once."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Every transport keeps the promises of `cluster.net.transport`."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import AsyncIterator

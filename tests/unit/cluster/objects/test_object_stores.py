@@ -1,7 +1,5 @@
 """Folders, memory and S3 as object stores. The S3 server here is a stand-in that records its requests."""
 
-from __future__ import annotations
-
 import os
 import threading
 from functools import partial

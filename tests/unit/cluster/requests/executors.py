@@ -1,7 +1,5 @@
 """An executor over fake nodes."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The executor over scripted nodes: batching, routing, every refusal, silence, deadlines, bounds."""
 
-from __future__ import annotations
-
 import asyncio
 import dataclasses
 

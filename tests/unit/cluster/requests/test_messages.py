@@ -1,7 +1,5 @@
 """What a lane's message holds: every request once, plain puts and updates of one partition together."""
 
-from __future__ import annotations
-
 from itertools import product
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The executor under load: slowness is not silence, retries have a budget, and nothing is done for nobody."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.fakes.router import ZERO, Refusal, refused, settle, silent, table, written

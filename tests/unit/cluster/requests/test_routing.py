@@ -1,7 +1,5 @@
 """Routing decisions by themselves: who is believed to lead, where a refused request goes, how long pauses are."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The limits by which a lane sends follow the number of requests under way."""
 
-from __future__ import annotations
-
 import pytest
 
 from trizone.cluster.requests.send_policy import HOLD_TIMEOUT_S, SendPolicy

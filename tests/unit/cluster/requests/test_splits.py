@@ -1,7 +1,5 @@
 """The executor and its callers after two generations of splits that the catalog does not show."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.fakes.router import (

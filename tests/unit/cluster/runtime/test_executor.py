@@ -1,7 +1,5 @@
 """Blocking work in threads: its results, its errors, its order and its end."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import time

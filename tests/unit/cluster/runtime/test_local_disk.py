@@ -1,7 +1,5 @@
 """The machine's file system behind the seam, and that the simulated one agrees where both can be asked."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Callable

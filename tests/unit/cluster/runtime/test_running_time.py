@@ -1,7 +1,5 @@
 """Time without the process's own stalls."""
 
-from __future__ import annotations
-
 import asyncio
 
 from tests.support.fakes.autoadmin_world import ManualClock

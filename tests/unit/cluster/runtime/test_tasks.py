@@ -1,7 +1,5 @@
 """The two policies for background tasks, on a virtual clock."""
 
-from __future__ import annotations
-
 import asyncio
 from itertools import pairwise
 

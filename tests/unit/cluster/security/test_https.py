@@ -1,7 +1,5 @@
 """HTTPS at the router: the thin front over TLS, and certificates that change while it serves."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import ssl

@@ -1,7 +1,5 @@
 """Mutual TLS between processes: every pair of roles, wrong certificates, plain text, and new files while it runs."""
 
-from __future__ import annotations
-
 import ast
 import asyncio
 import re

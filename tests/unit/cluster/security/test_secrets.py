@@ -1,7 +1,5 @@
 """Key files, encrypted secrets, and the operator's file with users: what is taken, and plain sentences for the rest."""
 
-from __future__ import annotations
-
 import base64
 from pathlib import Path
 

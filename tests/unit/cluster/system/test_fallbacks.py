@@ -1,7 +1,5 @@
 """The fallbacks for macOS, one at a time."""
 
-from __future__ import annotations
-
 import errno
 import os
 import socket

@@ -1,7 +1,5 @@
 """The pure parts of `trizone table backfill`: tracked items, changes, templates, pacing and the checkpoint."""
 
-from __future__ import annotations
-
 import copy
 import json
 import pickle

@@ -1,7 +1,5 @@
 """What keeps `trizone table backfill` from losing values: typed and missing values, warnings, and the undo file."""
 
-from __future__ import annotations
-
 import errno
 import json
 import os

@@ -1,7 +1,5 @@
 """The bounds of `trizone design advise`, and what it says of requests that it has missed."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

@@ -1,7 +1,5 @@
 """The tap keeps little of a large request, and passes its replies on whole."""
 
-from __future__ import annotations
-
 from unittest.mock import Mock
 
 import pytest

@@ -1,7 +1,5 @@
 """A file that is cut or has a flipped bit gives the right items or an error, and with a checksum no wrong item."""
 
-from __future__ import annotations
-
 import bz2
 import json
 import lzma

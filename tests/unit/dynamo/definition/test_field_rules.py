@@ -1,7 +1,5 @@
 """Every field of a table and an index has a rule, and the rules fit the structs that they name."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 

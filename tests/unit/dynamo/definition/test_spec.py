@@ -1,7 +1,5 @@
 """TableSpec converts requests, descriptions and hand-edited schema files."""
 
-from __future__ import annotations
-
 import copy
 from unittest.mock import Mock
 

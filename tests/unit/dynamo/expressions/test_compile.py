@@ -1,7 +1,5 @@
 """What requests with expressions are refused for, before any item is read."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

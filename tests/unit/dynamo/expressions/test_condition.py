@@ -1,7 +1,5 @@
 """Conditions on items."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.expression_tables import Case, cases

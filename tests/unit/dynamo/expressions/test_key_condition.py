@@ -1,7 +1,5 @@
 """Key conditions of a Query."""
 
-from __future__ import annotations
-
 from typing import Any, cast
 
 import orjson

@@ -1,7 +1,5 @@
 """Legacy parameters: they compile to the trees of expressions, with texts of their own."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

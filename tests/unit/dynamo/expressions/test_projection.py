@@ -1,7 +1,5 @@
 """Projections of items."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 
 import pytest

@@ -1,7 +1,5 @@
 """Which parameters of a request go together, and what expressions may do with key attributes."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

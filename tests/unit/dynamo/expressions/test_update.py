@@ -1,7 +1,5 @@
 """Updates of items, and what they return."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 from typing import Any
 

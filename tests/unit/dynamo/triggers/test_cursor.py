@@ -1,7 +1,5 @@
 """Shard lineage: a parent before its children, with few stored positions."""
 
-from __future__ import annotations
-
 import pytest
 
 from trizone.dynamo.triggers.cursor import FINISHED, OLDEST, ShardCursor, ShardInfo, latest

@@ -1,7 +1,5 @@
 """Retries, bisecting, partial batch responses and record age, as Lambda's guide describes them."""
 
-from __future__ import annotations
-
 import orjson
 import pytest
 

@@ -1,7 +1,5 @@
 """Parsing: scalars, short tags, encodings, lines and limits."""
 
-from __future__ import annotations
-
 import pytest
 
 from trizone.formats.templates.document import parse

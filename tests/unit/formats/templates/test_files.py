@@ -1,7 +1,5 @@
 """Loading from disk: Serverless services, cloud assemblies, includes and handlers."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

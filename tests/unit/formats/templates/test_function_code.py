@@ -1,7 +1,5 @@
 """The layers, builds, images and variables of a template's functions."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.handlers import sam_function, sam_template, serverless_service, write_files

@@ -1,7 +1,5 @@
 """Resolving a template: functions, parameters, unknown values, dependencies, loops and SAM."""
 
-from __future__ import annotations
-
 import json
 from contextlib import nullcontext
 

@@ -1,7 +1,5 @@
 """Where the image keeps its tables, with temporary folders in place of the container's."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

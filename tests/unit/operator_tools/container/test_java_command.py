@@ -1,7 +1,5 @@
 """DynamoDB Local's command line, as the container image reads it."""
 
-from __future__ import annotations
-
 import pytest
 
 from trizone.__main__ import main

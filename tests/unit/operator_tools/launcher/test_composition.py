@@ -1,7 +1,5 @@
 """What `trizone up` makes of a machine."""
 
-from __future__ import annotations
-
 import pytest
 
 from trizone.cluster.ids import zones_of

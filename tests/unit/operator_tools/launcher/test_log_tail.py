@@ -1,7 +1,5 @@
 """Warnings reach the terminal, the rest stays in the file, and files stay bounded."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

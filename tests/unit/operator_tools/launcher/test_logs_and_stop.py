@@ -1,7 +1,5 @@
 """`trizone logs` and `trizone stop` on a data directory that the test prepares."""
 
-from __future__ import annotations
-
 import subprocess
 
 import pytest

@@ -1,7 +1,5 @@
 """When a launcher's folder counts as lost, and which processes the announcements name."""
 
-from __future__ import annotations
-
 import errno
 import os
 import shutil

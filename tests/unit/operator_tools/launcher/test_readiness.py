@@ -1,7 +1,5 @@
 """A cluster is ready when every process says so, all nodes report, and the routers answer."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

@@ -1,7 +1,5 @@
 """`trizone up --set NAME=VALUE`: for all processes that have the setting."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

@@ -1,7 +1,5 @@
 """Children are started again when they die, at once the first time, and stopped for good when asked to."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

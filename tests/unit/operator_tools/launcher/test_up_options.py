@@ -1,7 +1,5 @@
 """What `trizone up` checks before it writes anything or opens a port, and what it prints when it is ready."""
 
-from __future__ import annotations
-
 import shlex
 import shutil
 import sys

@@ -1,7 +1,5 @@
 """What a request asks for, and whether a user may: actions, resources, and what conditions see of requests."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

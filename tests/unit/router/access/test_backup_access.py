@@ -1,7 +1,5 @@
 """The permissions that backups and restores need."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.samples.access import ORDERS, account, allow, may, policy

@@ -1,7 +1,5 @@
 """Signature Version 4: what botocore signs holds, and nothing else does. Errors are DynamoDB's."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from hashlib import sha256

@@ -1,7 +1,5 @@
 """Exports and imports need permission for the table and for every object under the prefix."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.samples.access import ORDERS, account, allow, deny, may, policy

@@ -1,7 +1,5 @@
 """Query, Scan and SELECT give the same pages wherever a table is cut, also if it splits during the request."""
 
-from __future__ import annotations
-
 from random import Random
 
 import orjson

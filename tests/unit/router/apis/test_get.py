@@ -1,7 +1,5 @@
 """GetItem at the level of plans."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

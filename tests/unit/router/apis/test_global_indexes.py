@@ -1,7 +1,5 @@
 """Global indexes in a router: made and described, and read over the tables that hold their rows."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

@@ -1,7 +1,5 @@
 """The parameters of before expressions reach the nodes as the same trees, and are refused as DynamoDB does."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

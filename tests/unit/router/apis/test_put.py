@@ -1,8 +1,6 @@
 """PutItem and DeleteItem at the level of plans: messages to nodes, answers, wrong requests (numbers are those of the
 collected cases)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

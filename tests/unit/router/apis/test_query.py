@@ -1,7 +1,5 @@
 """Query at the level of plans: ranges of rows, answers, starting keys, wrong requests."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

@@ -1,7 +1,5 @@
 """Scan at the level of plans: pages across partitions, segments, starting keys, wrong requests."""
 
-from __future__ import annotations
-
 import random
 from typing import Any
 

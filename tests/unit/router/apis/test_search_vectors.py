@@ -1,7 +1,5 @@
 """SearchVectors at the level of plans: wrong requests, what partitions are asked, and the merge of their replies."""
 
-from __future__ import annotations
-
 import struct
 from typing import Any
 

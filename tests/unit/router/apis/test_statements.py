@@ -1,8 +1,6 @@
 """ExecuteStatement, BatchExecuteStatement and ExecuteTransaction at the level of plans: what nodes are asked, and what
 is made of their replies."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

@@ -1,7 +1,5 @@
 """Names of streams, and enabling them, by the clock."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -1,7 +1,5 @@
 """What a coordinator makes of its parts' answers."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.fakes.router import ONES, ZERO

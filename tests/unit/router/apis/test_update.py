@@ -1,7 +1,5 @@
 """UpdateItem at the level of plans."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

@@ -1,7 +1,5 @@
 """The router's catalog: watch, seeds, refresh on a miss, waiting for a version, changes of tables."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from typing import Any

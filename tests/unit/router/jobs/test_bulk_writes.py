@@ -1,7 +1,5 @@
 """What the bulk writer does with each result of a partition."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 

@@ -1,7 +1,5 @@
 """The router's fair queue and its estimates of requests."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from random import Random

@@ -1,7 +1,5 @@
 """The queue between the HTTP parser and the gateway, under virtual time."""
 
-from __future__ import annotations
-
 import asyncio
 import gzip
 from types import SimpleNamespace

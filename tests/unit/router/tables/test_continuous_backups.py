@@ -1,7 +1,5 @@
 """The setting for point-in-time recovery."""
 
-from __future__ import annotations
-
 from unittest.mock import AsyncMock
 
 from tests.support.fakes.router_tables import Catalog, ask, error, on_demand

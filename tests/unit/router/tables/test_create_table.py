@@ -1,7 +1,5 @@
 """CreateTable: what it checks, in DynamoDB's words and order, what it has auto-admin make, and what it shows."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

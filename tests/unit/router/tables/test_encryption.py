@@ -1,7 +1,5 @@
 """SSESpecification in CreateTable and UpdateTable. Expected texts: see `trizone/api/tables/encryption.py`."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

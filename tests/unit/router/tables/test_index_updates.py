@@ -1,7 +1,5 @@
 """UpdateTable's GlobalSecondaryIndexUpdates: what is checked, what becomes of the table, what is shown."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

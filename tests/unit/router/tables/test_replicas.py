@@ -1,7 +1,5 @@
 """ReplicaUpdates, what descriptions tell of replicas, and the calls of 2017, without any region."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -1,7 +1,5 @@
 """Changes of a table at awkward moments: during an upgrade, beside a new index, and after earlier changes."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

@@ -1,7 +1,5 @@
 """The other operations on tables: what they show, what they check, and what they have auto-admin do."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

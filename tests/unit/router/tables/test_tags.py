@@ -1,7 +1,5 @@
 """Tags and resource policies: what is kept, what is refused, and what happens when several change them at once."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

@@ -1,7 +1,5 @@
 """How often throughput may be lowered, and a table be made on-demand."""
 
-from __future__ import annotations
-
 import pytest
 
 from trizone.dynamo.errors import ApiError

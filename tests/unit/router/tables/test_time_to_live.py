@@ -1,7 +1,5 @@
 """Changes of a table's time to live, by the clock."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

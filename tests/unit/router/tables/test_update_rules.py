@@ -1,7 +1,5 @@
 """What one UpdateTable request may change together. Expected texts: see `trizone/api/tables/update_rules.py`."""
 
-from __future__ import annotations
-
 from itertools import combinations
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Vector indexes in CreateTable, UpdateTable, DeleteTable and the overrides of a restore."""
 
-from __future__ import annotations
-
 from typing import Any
 from unittest.mock import patch
 

@@ -1,7 +1,5 @@
 """Warm throughput rises with capacity and never falls. Expected values: DDB-TABLE-061 and 134."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -1,7 +1,5 @@
 """A node's backlog: turns, bounds, deadlines and the share of background work. Steps take virtual time."""
 
-from __future__ import annotations
-
 import asyncio
 from math import inf
 

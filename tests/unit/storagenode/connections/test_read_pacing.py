@@ -1,7 +1,5 @@
 """A long read rests where others are served, and only there."""
 
-from __future__ import annotations
-
 import pytest
 
 from trizone.storagenode.connections.read_pacing import REST_SECONDS_MIN, SLICE_SECONDS, ReadPace

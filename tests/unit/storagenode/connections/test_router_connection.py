@@ -1,7 +1,5 @@
 """A router's stream at a storage node: replies gather, and requests that took long are told of."""
 
-from __future__ import annotations
-
 import asyncio
 from unittest.mock import Mock
 

@@ -1,7 +1,5 @@
 """A node reports all of itself only when there is news, and now and then."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 

@@ -1,7 +1,5 @@
 """Who a node is, over its restarts; and the small files that are replaced as a whole."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

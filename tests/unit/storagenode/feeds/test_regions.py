@@ -1,7 +1,5 @@
 """A leader's side of regions: who waits, who reads, what is noted when, and who is cut off."""
 
-from __future__ import annotations
-
 import asyncio
 from types import SimpleNamespace
 from typing import Any

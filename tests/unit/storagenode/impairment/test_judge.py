@@ -1,7 +1,5 @@
 """When a node's measurements impair it, and when it returns."""
 
-from __future__ import annotations
-
 import pytest
 
 from trizone.cluster.impairments import Impairment

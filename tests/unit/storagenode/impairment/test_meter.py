@@ -1,7 +1,5 @@
 """What a node measures of its disk."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.builders.node import LoneNode

@@ -1,7 +1,5 @@
 """A node's log on a simulated disk."""
 
-from __future__ import annotations
-
 from trizone.cluster.runtime.disk import Disk
 from trizone.replication.messages import Entry
 from trizone.storagenode.log import NodeLog, Recovered

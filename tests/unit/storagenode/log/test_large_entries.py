@@ -1,7 +1,5 @@
 """Batches that no usual segment of the log holds: each gets a larger one, which goes once it is forgotten."""
 
-from __future__ import annotations
-
 from unittest.mock import patch
 
 import pytest

@@ -1,7 +1,5 @@
 """The node's log: batches, replacing a tail, reading back, rolling over, restarts, full and failing disks."""
 
-from __future__ import annotations
-
 import errno
 from pathlib import Path
 from random import Random

@@ -1,7 +1,5 @@
 """Records: what travels between nodes and lies in the log."""
 
-from __future__ import annotations
-
 import pytest
 
 from trizone.replication.messages import FIRST_OF_EPOCH, Entry

@@ -1,7 +1,5 @@
 """Segments grow and shrink with the log, and a log of mixed sizes restarts and goes on when its disk is full."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.simulated.disk import SimulatedDisk

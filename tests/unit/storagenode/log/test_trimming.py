@@ -1,7 +1,5 @@
 """Trimming the log: what is forgotten, what never is, and where the files go."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.simulated.disk import SimulatedDisk

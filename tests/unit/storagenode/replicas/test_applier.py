@@ -1,7 +1,5 @@
 """When replicas apply: after others had their turn, once for all that came, and late unless something waits for it."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import cache
 from unittest.mock import patch

@@ -1,7 +1,5 @@
 """One flush at a time, and nothing said before it."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 from collections.abc import Callable

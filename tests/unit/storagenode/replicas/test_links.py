@@ -1,7 +1,5 @@
 """The link to one other node: what its answers mean to the replicas that asked."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 from unittest.mock import Mock

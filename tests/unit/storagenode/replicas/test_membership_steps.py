@@ -1,7 +1,5 @@
 """A leader's next step towards the members that the catalog wants, and what a replica says to an order to go."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Answers leave with the entries that they rest on, or are refused with all others."""
 
-from __future__ import annotations
-
 from trizone.cluster.wire import common_pb2, storage_pb2
 from trizone.storagenode.replicas.pending_answers import PendingAnswers, WriteResult
 

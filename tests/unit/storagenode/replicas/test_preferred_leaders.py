@@ -1,7 +1,5 @@
 """A replica that leads lets the preferred one lead, when that can take over at once."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from unittest.mock import patch
 

@@ -1,7 +1,5 @@
 """A follower waits for its entries only if another one completes the quorum, and waiting saves messages."""
 
-from __future__ import annotations
-
 import asyncio
 from unittest.mock import patch
 

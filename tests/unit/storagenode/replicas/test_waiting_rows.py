@@ -1,7 +1,5 @@
 """Which reads the waiting entries affect, against the answers that a store gives before and after it applies them."""
 
-from __future__ import annotations
-
 from itertools import product
 from unittest.mock import patch
 

@@ -1,7 +1,5 @@
 """Until when a replica is known to have had everything that was committed."""
 
-from __future__ import annotations
-
 from tests.support.builders.node import LoneNode, receive
 from tests.support.simulated.machine import SimulatedClock
 from tests.support.simulated.virtual_loop import run_virtual

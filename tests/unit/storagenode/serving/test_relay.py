@@ -1,7 +1,5 @@
 """A node passes a stream of requests on to another node of its cluster, and to nothing else."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 

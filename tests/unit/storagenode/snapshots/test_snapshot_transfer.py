@@ -1,7 +1,5 @@
 """A snapshot on its way from a leader's node to a follower's: by chunks, resumed, checked, and no faster than set."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine
 from random import Random

@@ -1,7 +1,5 @@
 """The ballast, the trash, and a start on a full disk."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 from functools import partial

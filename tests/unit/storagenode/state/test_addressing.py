@@ -1,7 +1,5 @@
 """A partition refuses keys that it does not own."""
 
-from __future__ import annotations
-
 import pytest
 
 from trizone.cluster.key_range import KeyRange, Split

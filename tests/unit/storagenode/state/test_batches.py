@@ -1,7 +1,5 @@
 """Batches in one partition: what can be done is done, each write on its own, in one entry."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.samples.partition import INDEXED, TABLE, Leader, item, key, leader_with_an_item

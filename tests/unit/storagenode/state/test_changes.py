@@ -1,7 +1,5 @@
 """Change rows of a partition: for tables with a reader, of every write, and gone when all readers have passed."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

@@ -1,7 +1,5 @@
 """What apply does with a damaged item that a write replaces: nothing is derived from it, the replica is made anew."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import msgspec

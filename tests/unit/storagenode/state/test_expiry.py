@@ -1,7 +1,5 @@
 """The expiry index of a partition, and the deletes that follow from it."""
 
-from __future__ import annotations
-
 from random import Random
 
 import msgspec

@@ -1,7 +1,5 @@
 """What global indexes write to logs is read back as it was meant."""
 
-from __future__ import annotations
-
 import pytest
 
 from trizone.storagenode.state.commands import codec as commands

@@ -1,7 +1,5 @@
 """A partition of a global index takes rows from the partitions of the table: in order of each, and none twice."""
 
-from __future__ import annotations
-
 from tests.support.samples.partition import Leader
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec

@@ -1,7 +1,5 @@
 """Local indexes of one partition: what writes may do, what they cost, and what reads give."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

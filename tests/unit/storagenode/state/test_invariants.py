@@ -1,7 +1,5 @@
 """Apply, seal and split stop at a broken invariant, before they change anything."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 

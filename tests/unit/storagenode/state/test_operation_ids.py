@@ -1,7 +1,5 @@
 """Operation ids: remembered for 90 to 180 s of the partition's own clock."""
 
-from __future__ import annotations
-
 import struct
 from random import Random
 

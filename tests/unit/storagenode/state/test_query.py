@@ -1,7 +1,5 @@
 """Pages over one partition: bounds, both directions, limits, filters, projections, and slices."""
 
-from __future__ import annotations
-
 import orjson
 import pytest
 

@@ -1,7 +1,5 @@
 """Changes from other regions in one partition: who wins, what is stamped how, what waits, what stays of deletes."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

@@ -1,7 +1,5 @@
 """What a partition tells other regions of itself: changes, fills, how far they have come, checksums and rows."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

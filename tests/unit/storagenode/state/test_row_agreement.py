@@ -1,7 +1,5 @@
 """Where replicas' sums are compared, and what is concluded."""
 
-from __future__ import annotations
-
 import pytest
 
 from trizone.replication.messages import Entry

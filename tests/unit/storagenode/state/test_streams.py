@@ -1,7 +1,5 @@
 """Streams of a partition: which changes have a record, where it stands, and what trimming and ending do."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

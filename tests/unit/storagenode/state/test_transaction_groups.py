@@ -1,7 +1,5 @@
 """A group of prepares or commits has the effect of its members, or none at all."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

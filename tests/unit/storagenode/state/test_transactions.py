@@ -1,7 +1,5 @@
 """Transactions in one partition: done at once, marked, committed, cancelled, remembered, read."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Puts and updates that came together share an entry, and each stays a request of its own."""
 
-from __future__ import annotations
-
 import struct
 from random import Random
 

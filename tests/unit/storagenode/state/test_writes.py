@@ -1,7 +1,5 @@
 """What a leader decides, and what every replica makes of the log."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """Fills stores, reads their copies, and makes stores from those."""
 
-from __future__ import annotations
-
 from trizone.storagenode.storage.store import SCHEMA, Applied, OperationIdRow, Store, StoreCopy, Stores, WriteBatch
 
 PIECE = 10_000

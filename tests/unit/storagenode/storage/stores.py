@@ -1,7 +1,5 @@
 """Makes each kind of store."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tests.support.simulated.stores import MemoryStores

@@ -1,7 +1,5 @@
 """Copies of stores, and stores made from them, on both kinds of store."""
 
-from __future__ import annotations
-
 import threading
 from pathlib import Path
 

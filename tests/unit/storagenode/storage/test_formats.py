@@ -1,7 +1,5 @@
 """Stores of older versions are brought up to date when they are opened, those of newer ones are left alone."""
 
-from __future__ import annotations
-
 import struct
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A store's halves under other partition ids, and the choice of the cut between them."""
 
-from __future__ import annotations
-
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing

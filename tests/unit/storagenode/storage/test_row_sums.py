@@ -1,7 +1,5 @@
 """The additive hash that stores keep of their rows, and walks that check it while rows change."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from random import Random

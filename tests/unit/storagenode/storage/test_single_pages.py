@@ -1,7 +1,5 @@
 """A tree's file enters the page cache as single pages, and the room ahead of it harms nothing."""
 
-from __future__ import annotations
-
 import mmap
 import os
 from pathlib import Path

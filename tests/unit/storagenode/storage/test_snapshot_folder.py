@@ -1,7 +1,5 @@
 """Snapshots on disk: durable with their manifest, checked chunk by chunk, and gone with it."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 from random import Random

@@ -1,7 +1,5 @@
 """What a start makes of log, store and snapshots: what is missing comes back, waits for a peer, or stops the node."""
 
-from __future__ import annotations
-
 import errno
 from contextlib import nullcontext
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Marks: what may be trusted after each way of stopping."""
 
-from __future__ import annotations
-
 import errno
 from contextlib import suppress
 from random import Random

@@ -1,7 +1,5 @@
 """What every store must do, on both of them."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from pathlib import Path
 from random import Random

@@ -1,7 +1,5 @@
 """Stores that begin in memory: when they reach the disk, and what a later run knows of them."""
 
-from __future__ import annotations
-
 import errno
 from unittest.mock import patch
 

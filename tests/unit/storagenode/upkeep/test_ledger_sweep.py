@@ -1,7 +1,5 @@
 """Expired rows leave the ledger as fast as they can be deleted, but never before the marks of their transactions."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 

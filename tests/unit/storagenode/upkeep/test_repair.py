@@ -1,7 +1,5 @@
 """Repairs of replicas that go meanwhile."""
 
-from __future__ import annotations
-
 import errno
 
 import pytest

@@ -1,7 +1,5 @@
 """The scrub is as slow as its interval allows, and no faster than it may be."""
 
-from __future__ import annotations
-
 import pytest
 
 from trizone.storagenode.upkeep.scrub import BYTES_PER_SECOND_MIN, SHARE_OF_INTERVAL, rate

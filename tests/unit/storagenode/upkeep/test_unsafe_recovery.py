@@ -1,7 +1,5 @@
 """Which replicas of a stopped node may be told to go on alone, and what is in the log after it."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from pathlib import Path
 

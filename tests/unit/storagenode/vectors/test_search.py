@@ -1,7 +1,5 @@
 """Searches of one replica equal a brute-force search, whatever the cache holds and whenever writes come."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

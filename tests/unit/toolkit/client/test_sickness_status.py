@@ -1,7 +1,5 @@
 """What the status and the console say about impaired nodes and broken links."""
 
-from __future__ import annotations
-
 import json
 
 from trizone.cli.report import show

@@ -1,7 +1,5 @@
 """The cluster's folder: taken once, founded once, and never guessed at."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Free ports are found, kept, and replaced when someone else took one."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 import sys

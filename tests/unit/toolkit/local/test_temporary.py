@@ -1,7 +1,5 @@
 """Temporary folders go with their makers, also with killed ones."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import tempfile

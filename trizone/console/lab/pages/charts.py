@@ -1,7 +1,5 @@
 """The lab's charts. They are plain elements, so they follow the theme and screen readers find their figures."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from trizone.console.lab.inputs import dollars

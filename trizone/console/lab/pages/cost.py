@@ -4,8 +4,6 @@
 result. Fields are named after the members of `CostInputs` and `Prices`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

@@ -3,8 +3,6 @@
 After each change of a field, `LiveResults` calls `choice`, runs `counter_outcome` in a thread, and calls `show`.
 """
 
-from __future__ import annotations
-
 from trizone.console.lab.counter import LIKES, CounterChoice, CounterOutcome, counter_outcome
 from trizone.console.lab.inputs import counted
 from trizone.console.lab.pages.charts import draw_load

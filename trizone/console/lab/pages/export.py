@@ -4,8 +4,6 @@ The design comes as a *document*, the parsed form of a design file with one tabl
 it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import threading

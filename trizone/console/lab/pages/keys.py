@@ -4,8 +4,6 @@ After each change of the form, `LiveResults` runs `shop_outcome` in a thread. Th
 partition, how each query is served, and which goals of the *challenge*, a small exercise, are met.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from nicegui import ui

@@ -3,8 +3,6 @@
 Each change calls `read` for the form's values, `compute` with them in a thread, and `show` with the outcome.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor

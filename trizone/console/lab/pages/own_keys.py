@@ -4,8 +4,6 @@ This part of the design lab reads a sample of the table once. `LiveResults` then
 sample, and shows the load on the partitions and how items could be looked up.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 

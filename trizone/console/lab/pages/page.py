@@ -1,7 +1,5 @@
 """The Lab page: its parts, each drawn when it is first chosen."""
 
-from __future__ import annotations
-
 from importlib.resources import files
 from typing import Final
 

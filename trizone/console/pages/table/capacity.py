@@ -1,7 +1,5 @@
 """Draws a table's Capacity tab: its limits, its used and throttled capacity, and its hot keys."""
 
-from __future__ import annotations
-
 from nicegui import ui
 
 from trizone.cluster.monitoring.hot_keys import HotKeys

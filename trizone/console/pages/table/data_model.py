@@ -5,8 +5,6 @@ key. The tab samples the table with a Scan, or queries one collection if a key i
 itself.
 """
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 

@@ -1,7 +1,5 @@
 """The heading and the tabs of a table, and its live description."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final

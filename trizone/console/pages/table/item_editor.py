@@ -4,8 +4,6 @@
 still equals it. `_problem.catching()` shows an error in the dialog instead of raising it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final

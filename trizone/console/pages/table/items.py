@@ -1,7 +1,5 @@
 """Searches a table's items, one page at a time."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from urllib.parse import urlencode

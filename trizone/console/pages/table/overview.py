@@ -4,8 +4,6 @@
 button that opens a dialog.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 from nicegui import ui

@@ -4,8 +4,6 @@ Each condition on a key or in a filter is a mutable `Criterion`, which its field
 itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 
 from nicegui import ui

@@ -1,7 +1,5 @@
 """Draws a table's Stream tab, which polls the stream and shows its newest records."""
 
-from __future__ import annotations
-
 import json
 from typing import Final
 

@@ -4,8 +4,6 @@
 value changes when the dialog closes. `_problem.catching()` shows an error instead of raising it.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Awaitable, Callable
 from pathlib import Path

@@ -4,8 +4,6 @@ A trigger is a Lambda event source *mapping*, which passes stream records to a f
 batch that it gave up on. A *refusal* is the message shown in place of a list that could not be read.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from typing import Final

@@ -4,8 +4,6 @@ An index's *search schema* names the attributes that narrow a search: its partit
 (INLINE_FILTER).
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

@@ -5,8 +5,6 @@ names form a *group*, which is reported as one table. A *target* is an index's n
 *key space* is a set of partitions: a table with its local indexes, or one global index.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping

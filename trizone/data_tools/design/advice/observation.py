@@ -4,8 +4,6 @@ Each router describes its recent requests in a usage feed, which is read in page
 each use of a table, and accesses with the same `PatternShape` are counted together.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 from math import inf

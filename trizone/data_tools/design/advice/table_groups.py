@@ -4,8 +4,6 @@ A name's *stem* has a star for each part that looks generated, as in `orders-*`.
 group: its schema and its stem.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Hashable

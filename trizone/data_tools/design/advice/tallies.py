@@ -1,7 +1,5 @@
 """Finds busy keys and overwritten items in observed requests, with bounded memory for any number of keys."""
 
-from __future__ import annotations
-
 from collections import Counter, OrderedDict
 from dataclasses import dataclass
 from typing import Final

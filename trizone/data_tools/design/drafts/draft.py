@@ -5,8 +5,6 @@ Each kind of item becomes an *entity*, with starter access patterns that pass `t
 *generated* from the key schema alone.
 """
 
-from __future__ import annotations
-
 import re
 from base64 import b64encode
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -39,7 +37,7 @@ _INFERRED_ITEMS_MIN: Final = 10
 _LIVE_ITEMS_KEPT: Final = 100
 """The most items that are listed for one entity of a live table."""
 GENERATED_COUNT: Final = 10_000
-_Section = dict[str, Any]
+type _Section = dict[str, Any]
 _HEAD: Final = (
     "A first design; run it with `trizone design check FILE`. Then put in each entity's count in production, and "
     "replace the starter patterns with your application's, at their peak rates."

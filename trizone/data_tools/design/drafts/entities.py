@@ -4,8 +4,6 @@ It tries three kinds of labels in turn: the facets of a NoSQL Workbench model, a
 and the prefixes of the keys. In USER#1 / ORDER#7, `user` is the *owner's* prefix, and `order` the item's *own*.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from collections.abc import Sequence

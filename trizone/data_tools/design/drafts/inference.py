@@ -5,8 +5,6 @@ becomes a *template*, such as ORDER#{id}, and the attributes that it is made of 
 gets a *rule*, such as {"distinct": 100}.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Sequence
@@ -38,7 +36,7 @@ _TIME: Final = re.compile(
 _UNITS: Final = {7: "month", 10: "day", 13: "hour", 16: "minute", 19: "second"}
 """The precision of an ISO 8601 time, by its length."""
 _NUMBERED: Final = re.compile(r"([^0-9]*)[0-9]+")
-_Column = list[AttributeValue | None]
+type _Column = list[AttributeValue | None]
 """An attribute's value in each item."""
 
 

@@ -4,8 +4,6 @@ An entity is a kind of item, described by example items or by a rule for each at
 the file that a DesignError reports.
 """
 
-from __future__ import annotations
-
 import re
 from decimal import Decimal
 from graphlib import CycleError, TopologicalSorter

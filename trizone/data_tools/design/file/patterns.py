@@ -4,8 +4,6 @@ A pattern is one kind of read or write that the application makes, on entities (
 `path` is the position in the file that a DesignError reports.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Any, Final
 
 import msgspec

@@ -1,7 +1,5 @@
 """Reads a whole design file, and finds the line of a mistake."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """Converts the sections and values of a design file, and names the key of each mistake."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from datetime import date, time
@@ -103,7 +101,9 @@ def _comparison(raw: Any, path: KeyPath) -> Comparison:
     if len(raw) != 1:
         raise DesignError(f"{dotted(path[-1:])} needs exactly one comparison; between has two bounds.", path)
     ((operator, operand),) = raw.items()
-    check_known(operator, get_args(Operator), f"one of {', '.join(get_args(Operator))}", (*path, operator))
+    check_known(
+        operator, get_args(Operator.__value__), f"one of {', '.join(get_args(Operator.__value__))}", (*path, operator)
+    )
     operands = operand if operator == "between" and isinstance(operand, list) else [operand]
     values = tuple(value_of(each, path) for each in operands)
     # `compare` gives None for values that cannot be ordered, and 1 if the first is greater.

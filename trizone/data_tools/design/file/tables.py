@@ -3,10 +3,8 @@
 A table's entities are the kinds of items in it. Each `path` is the position in the file that a DesignError reports.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
-from typing import Annotated, Any, Literal, TypeAlias, cast, get_args
+from typing import Annotated, Any, Literal, cast, get_args
 
 import msgspec
 from msgspec import Meta
@@ -20,8 +18,8 @@ from trizone.data_tools.design.table_request import table_request
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Index, KeySchema, ScalarType, Table, Throughput
 
-_Units: TypeAlias = Annotated[int, Meta(ge=1, le=10**9)] | None
-_Name: TypeAlias = Annotated[str, Meta(min_length=1, max_length=255)]
+type _Units = Annotated[int, Meta(ge=1, le=10**9)] | None
+type _Name = Annotated[str, Meta(min_length=1, max_length=255)]
 
 
 class _TableSection(msgspec.Struct):
@@ -104,7 +102,7 @@ def _type(key: str, table: _TableSection, entities: list[Entity], path: KeyPath)
         return table.types.get(key, "S")
     check_known(key, _names(entities), "an attribute of the table's entities", path)
     kinds = {kind: entity.name for entity in entities if (kind := entity.kind(key))}
-    if len(kinds) > 1 or not kinds.keys() <= set(get_args(ScalarType)):
+    if len(kinds) > 1 or not kinds.keys() <= set(get_args(ScalarType.__value__)):
         found = " and ".join(f"{kind} in {name}" for kind, name in kinds.items())
         raise DesignError(f"The key {dotted((key,))} needs one of the types S, N and B, but has {found}.", path)
     return cast(ScalarType, next(iter(kinds), "S"))

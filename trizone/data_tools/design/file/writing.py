@@ -1,7 +1,5 @@
 """Writes a design file. Whatever characters names and values have, they are read back as they were."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 from collections.abc import Iterator, Mapping

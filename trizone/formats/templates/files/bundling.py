@@ -3,8 +3,6 @@
 They are needed to run a template's Node handlers locally.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Finds a stack's template in a cloud assembly, the `cdk.out` folder that `cdk synth` writes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path, PurePosixPath
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Reads the parameters that serverless-compose.yml gives to one of its services."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 A layer is returned as parts. Each is a local folder or zip file, with the folder under /opt where Lambda would put it.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

@@ -3,8 +3,6 @@
 A trigger is an event source mapping. Only Python and Node handlers can be run.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from contextlib import suppress
 from pathlib import Path

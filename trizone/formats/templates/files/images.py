@@ -1,7 +1,5 @@
 """Finds the runtime, handler and source of a function whose Dockerfile builds on one of Lambda's base images."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -3,8 +3,6 @@
 `nesting.flattened` then joins the nested stacks into their parent.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

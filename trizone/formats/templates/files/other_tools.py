@@ -1,7 +1,5 @@
 """Recognises the projects of tools that deploy by themselves, and says how to point those tools at Trizone."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

@@ -7,8 +7,6 @@ Settings are read through the `${...}` variables of serverless.yml. `variables.a
 `variables.deep` all that is nested in it too. For a variable without a value, both give {UNRESOLVED: [name, reason]}.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, Final

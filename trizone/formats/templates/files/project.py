@@ -3,8 +3,6 @@
 A deployment sends the fingerprints along, so that commands can notice that a stack came from another project.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re

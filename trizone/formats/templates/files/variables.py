@@ -5,8 +5,6 @@ another variable, or `source(argument):address`, such as `file(a.yml):key`. A us
 it. A variable without a value can become a mark, {UNRESOLVED: [name, reason]}, which fails only where it is needed.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Any, Final

@@ -10,8 +10,6 @@ A `Plan` maps each test of a round to its trial. `CheckSession` makes the plans 
 the test server's HTTP handler (`Front`) injects the faults, and records each request with its reply as an `Exchange`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """Says why a command's reruns have not repeated its first run, so that a blind check does not look clean."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from typing import Final

@@ -1,7 +1,5 @@
 """Finds the tests that have failed in a rerun of a command, in the JUnit XML that it wrote or in Go's output."""
 
-from __future__ import annotations
-
 import os
 import re
 import stat

@@ -1,7 +1,5 @@
 """Installs the hook for Node.js, which is in the folder `hook`, and exchanges settings and events with it."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

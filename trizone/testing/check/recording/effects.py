@@ -4,8 +4,6 @@ An `Exchange` is a recorded request, and a `RequestMember` is one of the items t
 dictionary.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Sequence

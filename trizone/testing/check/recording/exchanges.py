@@ -4,13 +4,11 @@ A check reruns an application's tests with faults, and compares the runs. An `Ex
 and its reply. A `RequestMember` is one item, or one range of items, that a request reads or writes.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from hashlib import blake2b
 from itertools import islice
-from typing import Any, Final, Literal, TypeAlias
+from typing import Any, Final, Literal
 
 import orjson
 
@@ -45,7 +43,7 @@ _THROTTLING_CODES: Final = ("ThrottlingError", "ProvisionedThroughputExceeded", 
 _CONDITION_CODES: Final = frozenset(("ConditionalCheckFailed", "DuplicateItem"))
 """The codes of a failed condition. As the type of a whole request's error, they end with "Exception"."""
 
-KeyNames: TypeAlias = Mapping[str, Sequence[str]]
+type KeyNames = Mapping[str, Sequence[str]]
 """By table, the names of its key attributes. Each global index has an empty entry under "table/index"."""
 
 
@@ -58,7 +56,7 @@ def members_of(operation: str, content: bytes) -> tuple[dict[str, Any], list[Req
         body = orjson.loads(content)
         DYNAMODB.shapes[operation].validate(body)
         return body, spec.members(operation, body)
-    except (ApiError, ValueError, LookupError, TypeError, AttributeError):  # the router explains what is wrong
+    except ApiError, ValueError, LookupError, TypeError, AttributeError:  # the router explains what is wrong
         return {}, []
 
 
@@ -120,7 +118,7 @@ def key_of(member: RequestMember, names: KeyNames) -> str:
     for name in key_names:
         try:
             parts.append(_digest(canonical_value(member.attributes[name])))
-        except (KeyError, ApiError):
+        except KeyError, ApiError:
             break
     return "".join(f"{part}/" for part in parts)
 

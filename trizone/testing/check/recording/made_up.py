@@ -3,8 +3,6 @@
 Values are in DynamoDB's JSON, such as {"S": "fern"}. A missing item is an empty dictionary.
 """
 
-from __future__ import annotations
-
 import re
 from base64 import b64decode, b64encode
 from collections.abc import Sequence

@@ -10,8 +10,6 @@ The script answers with a `Step`: a `fault` for this request alone, a `lasting` 
 makes reads stale, and `Exchange.lag` names the lag that can affect a request, or is "".
 """
 
-from __future__ import annotations
-
 import dataclasses
 import logging
 import time

@@ -4,12 +4,10 @@ The monitor (`monitor.py`) records the requests of an application's tests, and i
 either a tenant, which runs in the test server, or a `trizone.Cluster` that a test has started in its own process.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 import orjson
@@ -24,7 +22,7 @@ from trizone.testing.server.tenant import Tenant
 
 RELAY_TIMEOUT_S: Final = 900.0
 """Longer than any delay that a fault can add. The client has its own timeout."""
-Send: TypeAlias = Callable[[HttpRequest], Awaitable[HttpResponse]]
+type Send = Callable[[HttpRequest], Awaitable[HttpResponse]]
 
 
 async def send_to_tenant(tenant: Tenant, request: HttpRequest) -> HttpResponse:

@@ -9,8 +9,6 @@ A trial's `occurrence` is the target's number among the matching requests. For a
 number of the application's first write that the read must miss.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from trizone.cluster.faults.model import Fault
