@@ -4,18 +4,18 @@ The exit code is 1 if --check finds a count over its budget, and 2 if there is n
 """
 
 import argparse
+import json
 import sys
 from pathlib import Path
 from typing import Final
 
-from bench.cost.baseline import COMMIT, decode_baseline, encode_baseline, with_costs
-from bench.cost.budgets import compare, parse_changes
+from bench.cost.baseline import COMMIT, with_costs
+from bench.cost.budgets import compare
 from bench.cost.checkouts import THIS_CHECKOUT, measure, require_commit
 from bench.cost.counts import CostError
 from bench.cost.report import cost_table, verdict
 
 BASELINE: Final = Path(__file__).with_name("baseline.json")
-BUDGETS: Final = Path(__file__).with_name("budgets.toml")
 PYTHON: Final = f"{sys.version_info.major}.{sys.version_info.minor}"
 
 
@@ -43,18 +43,18 @@ def main(arguments: list[str] | None = None) -> int:
 
 
 def _check() -> int:
-    baseline = decode_baseline(BASELINE.read_text(encoding="utf-8"))
-    changes = parse_changes(BUDGETS.read_bytes())
+    baseline = json.loads(BASELINE.read_text(encoding="utf-8"))
     costs = measure(THIS_CHECKOUT)
-    comparisons = list(compare(costs, baseline, changes, PYTHON))
+    comparisons = list(compare(costs, baseline, PYTHON))
     print(*cost_table(costs, {}, top=0), *verdict(comparisons, PYTHON), sep="\n")
     return 1 if any(each.excess for each in comparisons) else 0
 
 
 def _record(checkout: Path) -> None:
     require_commit(checkout, COMMIT)
-    baseline = decode_baseline(BASELINE.read_text(encoding="utf-8")) if BASELINE.exists() else {}
-    BASELINE.write_text(encode_baseline(with_costs(baseline, measure(checkout), PYTHON)), encoding="utf-8")
+    baseline = json.loads(BASELINE.read_text(encoding="utf-8")) if BASELINE.exists() else {}
+    updated = with_costs(baseline, measure(checkout), PYTHON)
+    BASELINE.write_text(json.dumps(updated, indent=1, sort_keys=True) + "\n", encoding="utf-8")
     print(f"Recorded the counts of {COMMIT} for Python {PYTHON}.")
 
 

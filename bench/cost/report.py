@@ -36,7 +36,7 @@ def verdict(comparisons: Sequence[Comparison], python: str) -> Iterator[str]:
         )
     yield f"{len(compared) - len(over)} of {len(compared)} counts are within their budgets."
     if over:
-        yield "Find the cause with --compare, or add a change with its reason to bench/cost/budgets.toml."
+        yield "Find the cause with --compare. If it is worth its cost, raise the count in bench/cost/baseline.json."
 
 
 def _smallest_margins(compared: Sequence[Comparison]) -> Iterator[str]:

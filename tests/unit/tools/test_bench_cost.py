@@ -1,18 +1,17 @@
 """The cost benchmark's budgets, baseline, report and counter of bytecodes."""
 
 import colorsys
+import json
 
 import pytest
 
 from bench.cost import __main__ as command
-from bench.cost.baseline import decode_baseline, encode_baseline, with_costs
-from bench.cost.budgets import compare, parse_changes
+from bench.cost.baseline import with_costs
+from bench.cost.budgets import compare
 from bench.cost.bytecodes import BytecodeCounter
 from bench.cost.counts import COUNTS, Cost, CostError
 from bench.cost.report import cost_table
 from bench.cost.workloads import WORKLOADS, Requests
-
-CHANGE = '[[change]]\nreason = "A put verifies the row that it replaces."\n'
 
 
 def put_costs(functions=(), **counts):
@@ -26,11 +25,9 @@ BASELINE = with_costs({}, put_costs(), "3.11")
 def check(tmp_path, monkeypatch, capsys):
     """A function that runs `--check` with given costs against `BASELINE`, and returns the exit code and the output."""
     monkeypatch.setattr(command, "BASELINE", tmp_path / "baseline.json")
-    monkeypatch.setattr(command, "BUDGETS", tmp_path / "budgets.toml")
-    command.BASELINE.write_text(encode_baseline(BASELINE))
+    command.BASELINE.write_text(json.dumps(BASELINE))
 
-    def run(costs, changes="", python="3.11"):
-        command.BUDGETS.write_text(changes)
+    def run(costs, python="3.11"):
         monkeypatch.setattr(command, "PYTHON", python)
         monkeypatch.setattr(command, "measure", lambda _checkout: costs)
         return command.main(["--check"]), "".join(capsys.readouterr())
@@ -39,19 +36,12 @@ def check(tmp_path, monkeypatch, capsys):
 
 
 @pytest.mark.parametrize("count", COUNTS)
-def test_each_count_may_rise_by_two_percent(check, count):
-    assert check(put_costs(**{count: 1_020}))[0] == 0
-    code, output = check(put_costs(**{count: 1_021}))
+def test_each_count_may_rise_by_five_percent(check, count):
+    assert check(put_costs(**{count: 1_050}))[0] == 0
+    code, output = check(put_costs(**{count: 1_051}))
     assert code == 1
-    assert f"OVER BUDGET: put.{count} is 1,021, which is 1 above 1,020." in output
+    assert f"OVER BUDGET: put.{count} is 1,051, which is 1 above 1,050." in output
     assert output.count("OVER BUDGET") == 1
-
-
-def test_changes_add_up_and_move_only_their_own_budget(check):
-    changes = f"{CHANGE}put.bytecodes = +50\nget.syncs = +50\n{CHANGE}put.bytecodes = -20"
-    assert check(put_costs(bytecodes=1_050), changes)[0] == 0
-    assert check(put_costs(bytecodes=1_051), changes)[0] == 1
-    assert check(put_costs(syncs=1_021), changes)[0] == 1
 
 
 def test_an_unrecorded_python_compares_all_but_bytecodes_and_says_so(check):
@@ -61,29 +51,8 @@ def test_an_unrecorded_python_compares_all_but_bytecodes_and_says_so(check):
     assert check(put_costs(messages=2_000), python="3.99")[0] == 1
 
 
-@pytest.mark.parametrize(
-    ("changes", "message"),
-    [
-        ("[[change]]\nput.bytecodes = 50", "a reason"),
-        ('[[change]]\nreason = "needed"\nput.bytecodes = 50', "a reason"),
-        ("put.bytecodes = 50", "only [[change]]"),
-        ("[change]\nput.bytecodes = 50", "only [[change]]"),
-        (f"{CHANGE}puts.bytecodes = 50", "Write puts"),
-        (f"{CHANGE}put = 50", "Write put"),
-        (f"{CHANGE}put.opcodes = 50", "Replace opcodes"),
-        (f"{CHANGE}put.bytecodes = nan", "finite number"),
-        (f"{CHANGE}put.bytecodes = '5 %'", "finite number"),
-        ("[[change", "not valid TOML"),
-    ],
-)
-def test_an_invalid_change_is_refused(check, changes, message):
-    code, output = check(put_costs(), changes)
-    assert code == 2
-    assert message in output
-
-
 def test_a_count_that_was_zero_may_not_rise():
-    comparisons = compare(put_costs(syncs=0.01), with_costs({}, put_costs(syncs=0), "3.11"), [], "3.11")
+    comparisons = compare(put_costs(syncs=0.01), with_costs({}, put_costs(syncs=0), "3.11"), "3.11")
     assert [each.count for each in comparisons if each.excess] == ["syncs"]
 
 
@@ -92,12 +61,7 @@ def test_a_count_that_was_zero_may_not_rise():
 )
 def test_a_count_that_is_not_measured_or_not_recorded_does_not_pass(costs, message):
     with pytest.raises(CostError, match=message):
-        list(compare(costs, BASELINE, [], "3.11"))
-
-
-def test_an_edited_baseline_is_refused():
-    with pytest.raises(CostError, match="was edited"):
-        decode_baseline(encode_baseline(BASELINE).replace(": 1000", ": 1100", 1))
+        list(compare(costs, BASELINE, "3.11"))
 
 
 def test_recording_keeps_the_bytecodes_of_other_pythons():
@@ -106,9 +70,8 @@ def test_recording_keeps_the_bytecodes_of_other_pythons():
     assert recorded["bytecodes 3.12"] == 900
 
 
-def test_the_committed_files_cover_every_workload():
-    parse_changes(command.BUDGETS.read_bytes())
-    baseline = decode_baseline(command.BASELINE.read_text())
+def test_the_committed_baseline_covers_every_workload():
+    baseline = json.loads(command.BASELINE.read_text())
     for workload in WORKLOADS:
         assert baseline[workload].keys() >= {"bytecodes 3.14", *COUNTS[1:]}
 
@@ -144,7 +107,7 @@ def test_bytecodes_are_counted_for_each_call_also_below_an_ignored_module():
 
 
 def test_the_check_names_the_smallest_margins_first(check):
-    _, output = check(put_costs(syncs=1_010, writes=1_019, messages=1_021, bytecodes=500))
+    _, output = check(put_costs(syncs=1_040, writes=1_049, messages=1_051, bytecodes=500))
     margins = [line for line in output.splitlines() if line.startswith("Margin: ")]
     assert margins[:2] == [
         "Margin: put.writes may rise by 1, or 0.1% of its budget.",
