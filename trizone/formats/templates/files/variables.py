@@ -41,7 +41,8 @@ def is_unresolved(value: object) -> bool:
 class ServerlessVariables:
     """The resolver of one service's variables. A variable without a value raises `UnknownValueError`.
 
-    `used` has the user's parameters that gave values. `environment` is the source of `${env:NAME}`.
+    `used` has the user's parameters that gave values. `environment` is the source of `${env:NAME}`, and
+    `unset_lookups` counts the uses of variables that the process lacks, which only a `.env` file can set.
     """
 
     def __init__(self, root: dict[str, Any], files: ProjectFiles, options: LoadOptions) -> None:
@@ -50,6 +51,7 @@ class ServerlessVariables:
         self._files = files
         self._options = options
         self.environment = dict(options.environment)
+        self.unset_lookups = 0
         self._work = WorkAllowance()
         self._active: list[str] = []  # the variables that are being resolved, to detect cycles
         self._copying: list[int] = []  # likewise, the ids of the containers that `deep` is in
@@ -296,6 +298,7 @@ class ServerlessVariables:
             case "aws", "partition":
                 return "aws"
             case "env", _:
+                self.unset_lookups += address not in self._options.environment
                 return self.environment.get(address)
             case "param", _:
                 return self._parameter(address)
