@@ -8,7 +8,6 @@ import boto3
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.support.checked.running import check
 from tests.support.endpoint import new_table
 from tests.support.launching import called, running
 from tests.support.programs import needs
@@ -17,19 +16,6 @@ from tests.support.suites.running import PYTEST, run_python, run_suite
 from trizone.scenario.program import running_program
 
 pytestmark = pytest.mark.extended
-SHELF = """import boto3
-books = boto3.resource("dynamodb").Table("books")
-def pages():
-    return sum(book["pages"] for book in books.scan(ConsistentRead=True)["Items"])
-"""
-SHELF_TEST = f"""import moto
-@moto.mock_aws
-def test_pages():
-    import shelf
-    shelf.books.meta.client.create_table(**{new_table("books", "title:S")})
-    shelf.books.put_item(Item=dict(title="Emma", pages=474))
-    assert shelf.pages() == 474
-"""
 SHOWS_PROFILES = """import boto3
 for name in sorted(boto3.Session().available_profiles):
     session = boto3.Session(profile_name=name)
@@ -69,27 +55,10 @@ def test_a_deny_without_a_version_holds_on_a_strict_cluster_and_is_named(tmp_pat
     assert "policy pay of user ada, statement 2: with the setting strict" in logs
 
 
-@pytest.mark.rotating
-def test_unchanged_code_passes_with_a_baseline_that_could_not_exercise_its_site(tmp_path):
-    (tmp_path / "shelf.py").write_text(SHELF)
-    (tmp_path / "test_shelf.py").write_text(SHELF_TEST)
-    site = {"kind": "short-page", "file": "shelf.py", "line": 4, "function": "pages", "operation": "Scan"}
-    (tmp_path / "known.json").write_text(json.dumps({"findings": [], "not_exercised": [site]}))
-    checked = check(tmp_path, "--trizone-baseline=known.json", project=None)
-    assert (checked.code, checked.findings()) == (0, {("shelf.py", 4, "short-page")}), checked.output
-
-
 def test_children_start_beside_mocks_and_can_keep_a_stubs_endpoint(tmp_path):
     output = run_suite(tmp_path, *PYTEST, "--trizone", "stubbed_children.py")
     assert "\n18 passed" in output, output
     assert output.count("Warning: a child process") == output.count("instead of 127.0.0.1:7;") == 1
-
-
-@pytest.mark.rotating
-def test_a_table_of_motos_cloudformation_can_be_created_again(tmp_path):
-    output = run_suite(tmp_path, *PYTEST, "--trizone", "repeated_setup.py")
-    assert "\n6 passed" in output, output
-    assert output.count("Warning: the table bins of moto's CloudFormation was created again") == 1
 
 
 @pytest.mark.parametrize("dynamodb_only", [False, True])

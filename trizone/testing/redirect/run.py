@@ -128,9 +128,8 @@ class SuiteRun:
         return "Trizone's server has ended."
 
     def requests(self) -> int:
-        """Return how many requests have arrived, and note the server's warnings. If it has died, warn and return 0."""
+        """Return how many requests have arrived. If the server has died, warn and return 0."""
         try:
-            self.warnings += self.process.call("warnings")
             return int(self.process.call("requests"))
         except RuntimeError:
             self.warnings.append(SERVER_ENDED)
