@@ -101,7 +101,7 @@ def test_test_commands_select_tests(tmp_path):
     selections += [[sys.executable, "-m", "pytest", *arguments] for arguments, _ in documented("pytest")]
     (tmp_path / "test_project.py").write_text("def test_it(): pass")
     (tmp_path / "conftest.py").write_text(OTHER_PLUGINS)
-    (tmp_path / "baseline.json").write_text('{"findings": []}')
+    (tmp_path / "baseline.json").write_text('{"rules_version": 4, "findings": []}')
     for command in dict.fromkeys(map(tuple, selections)):
         project = tmp_path if any(word.startswith("--trizone") for word in command) else ROOT
         listed = subprocess.run([*command, "--collect-only"], cwd=project, capture_output=True, text=True)

@@ -142,7 +142,7 @@ PURE = {
     "storagenode/state": "",
     "storagenode/vectors": "",
     "trizone/testing/check": "session call_sites checked_program monitor observed_cluster origins pytest_check "
-    "results watchdog backoff baseline node_hook sarif second_call sources file_guard guessed_helpers other_plugins "
+    "results watchdog backoff baseline node_hook sarif second_call sources file_guard other_plugins "
     "project_modules write_journal failed_tests deviations saved_files",
     "trizone/cluster/archive": "folder keys later_states",
     "trizone/cluster/catalog": "",

@@ -51,15 +51,13 @@ def test_a_module_with_a_helpers_name_is_checked_unless_it_is_excluded(tmp_path)
     link_packages(tmp_path, "node")
     shutil.copy(PROJECT / "shop.js", module := tmp_path / "dynamoUtils.js")
     (tmp_path / "shop.test.js").write_text((PROJECT / "shop.test.js").read_text().replace("shop.js", module.name))
-    (tmp_path / "known.json").write_text('{"rules_version": 3, "findings": []}')  # all that release 0.6.0 saw
 
-    def checked(*options):
-        words = (*options, "--", "node", "--test", "--test-name-pattern=listOnePage", "shop.test.js")
+    def checked():
+        words = ("--", "node", "--test", "--test-name-pattern=listOnePage", "shop.test.js")
         return check(tmp_path, *words, project=None, command=("trizone", "run", "--check"))
 
-    for options, code in (((), 1), (("--baseline=known.json",), 0)):
-        found = checked(*options)
-        assert (found.findings(), found.code) == ({(module.name, 22, "short-page")}, code), found.output
+    found = checked()
+    assert (found.findings(), found.code) == ({(module.name, 22, "short-page")}, 1), found.output
     module.write_text("// trizone: test code\n" + module.read_text())
     found = checked()
     assert (found.findings(), found.code, f"get no faults\n  {module.name}\n" in found.output) == (set(), 0, True)

@@ -21,7 +21,7 @@ from trizone.testing.check.sources import FOLDERS_MAX
 
 PYTHON_SUFFIXES: Final = (".py",)
 JAVASCRIPT_SUFFIXES: Final = (".js", ".cjs", ".mjs", ".jsx", ".ts", ".cts", ".mts", ".tsx")
-_COMMENT: Final = re.compile(r"^\s*(?:#|//|/\*)\s*trizone:\s*(test|application) code\b", re.MULTILINE)
+_COMMENT: Final = re.compile(r"^\s*(?:#|//|/\*)\s*trizone:\s*test code\b", re.MULTILINE)
 _NO_SOURCES: Final = frozenset(("node_modules", "site-packages", "__pycache__"))
 
 
@@ -29,32 +29,27 @@ class ProjectModules:
     """The files of one language below `root`, by their relative paths. `is_test` knows the tests and their folders."""
 
     def __init__(self, root: Path, suffixes: tuple[str, ...], is_test: Callable[[str], bool]) -> None:
-        self.suffixes = suffixes
-        self.is_test = is_test
-        self.text = cache(self._read)
+        self._suffixes = suffixes
+        self._is_test = is_test
+        self._text = cache(self._read)
         self._root = root
-
-    def declared_role(self, file: str) -> str:
-        """Return "test" or "application" if a comment in the file says that it is such code, and otherwise ""."""
-        comment = _COMMENT.search(self.text(file))
-        return comment[1] if comment else ""
 
     def is_excluded(self, file: str) -> bool:
         """Return whether the user has marked the file as test code."""
-        return self.declared_role(file) == "test"
+        return bool(_COMMENT.search(self._text(file)))
 
     def excluded(self) -> list[str]:
         """Return all marked files that would otherwise belong to the application."""
-        return [each for each in self.files if not self.is_test(each) and self.is_excluded(each)]
+        return [each for each in self._files if not self._is_test(each) and self.is_excluded(each)]
 
     @cached_property
-    def files(self) -> list[str]:
+    def _files(self) -> list[str]:
         """All files outside libraries and hidden folders."""
         files: list[str] = []
         for folder, subfolders, names in islice(os.walk(self._root), FOLDERS_MAX):
             subfolders[:] = [each for each in subfolders if each not in _NO_SOURCES and not each.startswith(".")]
             relative = Path(folder).relative_to(self._root)
-            files += [str(relative / name) for name in names if name.endswith(self.suffixes)]
+            files += [str(relative / name) for name in names if name.endswith(self._suffixes)]
         return files
 
     def _read(self, file: str) -> str:

@@ -13,11 +13,10 @@ PROGRAM = ("--", sys.executable, "-S", "bare_program.py")
 rotating = pytest.mark.rotating
 
 
-def checked(folder, *words, options=(), baseline=""):
-    """Check bare_program.py. The baselines are its reports from release 0.6.0."""
-    accepting = [f"--baseline=baselines_of_0_6_0/{baseline}.json"] if baseline else []
+def checked(folder, *words, options=()):
+    """Check bare_program.py."""
     (folder / "runs.log").unlink(missing_ok=True)
-    return check(folder, *accepting, *options, *PROGRAM, *words, command=("trizone", "run", "--check"))
+    return check(folder, *options, *PROGRAM, *words, command=("trizone", "run", "--check"))
 
 
 def found(result, member="test"):
@@ -28,9 +27,9 @@ def runs_in(folder):
     return len((folder / "runs.log").read_text().splitlines())
 
 
-def test_a_site_behind_a_placeholder_is_found_with_its_test_and_deferred_under_an_old_baseline(tmp_path):
-    result = checked(tmp_path, "parcels", "delivered", baseline="clean")
-    assert (found(result), found(result, "deferred"), result.code) == (["Parcels.delivered"], [True], 0), result.output
+def test_a_site_behind_a_placeholder_is_found_with_its_test(tmp_path):
+    result = checked(tmp_path, "parcels", "delivered")
+    assert (found(result), result.code) == (["Parcels.delivered"], 1), result.output
     assert "    attribute_not_exists (delivered)\n" in result.output
     assert "failed: Parcels.delivered: only 0" in result.output
     # The first run, two trials at each correct site, one at the faulty one, and the run that confirms it.
@@ -52,8 +51,8 @@ def test_reruns_without_the_requests_are_named_last_and_can_fail_the_check(tmp_p
 
 
 def test_a_cache_like_gos_replays_no_rerun(tmp_path):
-    result = checked(tmp_path, "cached_as_go_does", baseline="cached")
-    assert (found(result), found(result, "deferred"), result.code) == (["Parcels.paid"], [True], 0), result.output
+    result = checked(tmp_path, "cached_as_go_does")
+    assert (found(result), result.code) == (["Parcels.paid"], 1), result.output
 
 
 @rotating
@@ -63,26 +62,7 @@ def test_reruns_without_the_requests_leave_the_exit_code(tmp_path):
 
 
 @rotating
-@pytest.mark.parametrize(
-    ("baseline", "words", "deferred", "code"),
-    [
-        ("clean", ["parcels", "paid"], [False], 1),  # release 0.6.0 would find this new bug too
-        ("paid", ["parcels", "paid", "packed", "delivered"], [], 0),  # its entry has stood for all three
-        ("visits", ["visits"], [True], 0),
-    ],
-)
-def test_an_old_baseline_keeps_its_meaning_and_can_be_renewed(tmp_path, baseline, words, deferred, code):
-    result = checked(tmp_path, *words, baseline=baseline)
-    assert (found(result, "deferred"), result.code) == (deferred, code), result.output
-    file = f"baselines_of_0_6_0/{baseline}.json"
-    run_python(tmp_path, "trizone", "run", "--check", f"--baseline={file}", f"--report={file}", *PROGRAM, *words)
-    assert '"rules_version": 3' not in (tmp_path / file).read_text()
-    again = run_python(tmp_path, "trizone", "run", "--check", f"--baseline={file}", *PROGRAM, *words)
-    assert (again.returncode, " 0 confirmed" in again.stdout) == (0, True), again.stdout
-
-
-@rotating
-def test_a_new_baseline_accepts_only_its_own_spelling(tmp_path):
+def test_a_baseline_accepts_only_its_own_spelling(tmp_path):
     (tmp_path / "known.json").write_text(json.dumps(checked(tmp_path, "parcels", "packed").report))
     result = checked(tmp_path, "parcels", "packed", "delivered", options=["--baseline=known.json"])
     assert (found(result), result.code) == (["Parcels.delivered"], 1), result.output

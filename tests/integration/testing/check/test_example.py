@@ -49,7 +49,7 @@ def test_findings_are_repeated_and_accepted(tmp_path):
 @pytest.mark.slow
 def test_a_file_elsewhere_cannot_replace_the_projects_configuration(tmp_path):
     (known := tmp_path / "other/known.json").parent.mkdir()
-    known.write_text('{"findings": []}')
+    known.write_text('{"rules_version": 4, "findings": []}')
     (folder := tmp_path / "project").mkdir()
     checked = check(folder, "--trizone-baseline", str(known), project=EXAMPLE)
     assert (checked.code, "with the equals sign" in checked.output) == (pytest.ExitCode.USAGE_ERROR, True), (

@@ -7,7 +7,6 @@ import subprocess
 import pytest
 
 from tests.support.checked.running import check
-from tests.support.launching import version_at
 from tests.support.programs import needs
 from trizone.testing.check.command.node_hook import NodeHook
 from trizone.toolkit.local.aws_environment import dummy_environment
@@ -45,23 +44,6 @@ def test_python_modules_are_checked_or_named(tmp_path):
     assert checked.findings() == {("dynamo_utils.py", 5, "short-page"), ("testutils/db.py", 5, "short-page")}
     assert checked.code == 1
     assert "their requests get no faults\n  ab_test.py, seeding.py, shop_tests.py\n" in checked.output
-
-
-@pytest.mark.slow
-def test_a_baseline_of_0_6_0_defers_what_that_release_left_out(tmp_path):
-    project = tmp_path / "project"
-    version_at("94c48c3d", tmp_path / "release")
-    write_readers(project, "dynamo_utils")
-    assert check(project, "test_it.py", source=tmp_path / "release").code == 0
-    (project / "report.json").rename(project / "known.json")
-
-    def outcome():
-        checked = check(project, "test_it.py", "--trizone-baseline=known.json")
-        return checked.code, {each["file"]: each["deferred"] for each in checked.report["findings"]}
-
-    assert outcome() == (0, {"dynamo_utils.py": True})
-    write_readers(project, "dynamo_utils", "catalog")
-    assert outcome() == (1, {"catalog.py": False, "dynamo_utils.py": True})
 
 
 @needs("node")

@@ -1,7 +1,5 @@
 """A race on a quota is found whatever the limit is."""
 
-import json
-
 import pytest
 
 from tests.support.checked.running import check, marked
@@ -26,13 +24,10 @@ def test_the_last_call_below_a_limit_is_tried(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("limit", "is_deferred"), [(5, True), (1, False), (120, True)])
-def test_any_limit_is_found_and_an_older_baseline_defers_what_its_rules_missed(tmp_path, limit, is_deferred):
+@pytest.mark.parametrize("limit", [5, 1, 120])
+def test_any_limit_is_found(tmp_path, limit):
     (tmp_path / "test_it.py").write_text(FILLING.format(limit=limit))
     _, line, _ = min(marked("quotas.py"))
-    site = {"file": "quotas.py", "line": line, "function": "add_or_raise", "operation": "PutItem"}
-    (tmp_path / "known.json").write_text(json.dumps({"rules_version": 2, "findings": [], "sites": [site]}))
-    options = ("--trizone-only=race", "--trizone-fail-on-race", "--trizone-baseline=known.json")
-    checked = check(tmp_path, "test_it.py", *options)
-    found = [(each["line"], each["confirmed"], each["deferred"]) for each in checked.report["findings"]]
-    assert (found, checked.code) == ([(line, True, is_deferred)], int(not is_deferred)), checked.output
+    checked = check(tmp_path, "test_it.py", "--trizone-only=race", "--trizone-fail-on-race")
+    found = [(each["line"], each["confirmed"]) for each in checked.report["findings"]]
+    assert (found, checked.code) == ([(line, True)], 1), checked.output

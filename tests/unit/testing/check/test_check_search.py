@@ -116,18 +116,9 @@ def test_a_comment_accepts_only_its_own_call_and_kinds(tmp_path, source, is_acce
 
 
 def test_a_baseline_matches_from_another_folder(tmp_path):
-    (tmp_path / "known.json").write_text(
-        '{"findings": [{"kind": "lost-reply", "file": "src/app.py", "function": "charge", "operation": "UpdateItem"}]}'
-    )
+    entry = {"kind": "lost-reply", "file": "src/app.py", "function": "charge", "operation": "UpdateItem"}
+    (tmp_path / "known.json").write_text(json.dumps({"rules_version": 4, "findings": [entry]}))
     assert not checked(tmp_path / "src", once, twice, baseline=tmp_path / "known.json")[1]
-
-
-@pytest.mark.parametrize(("operation", "has_failed"), [("UpdateItem", False), ("PutItem", True)])
-def test_an_old_baseline_that_names_a_vendored_library_accepts_its_operation(tmp_path, operation, has_failed):
-    (tmp_path / "build/botocore-1.40.dist-info").mkdir(parents=True)
-    entry = {"kind": "lost-reply", "file": "build/botocore/hooks.py", "function": "_emit", "operation": operation}
-    (tmp_path / "known.json").write_text(json.dumps({"findings": [entry]}))
-    assert checked(tmp_path, once, twice, baseline=tmp_path / "known.json")[1] == has_failed
 
 
 def test_a_selection_that_matches_nothing_fails(tmp_path):
@@ -141,7 +132,7 @@ def test_an_interruption_writes_the_findings_so_far_but_never_over_the_baseline(
             raise KeyboardInterrupt
         return {"test": twice() if plan["test"] else once()}
 
-    (file := tmp_path / "report.json").write_text(older := '{"findings": []}')
+    (file := tmp_path / "report.json").write_text(older := '{"rules_version": 4, "findings": []}')
     session, other = CheckSession(CheckOptions(tmp_path, file, file if is_baseline else None)), once()
     other.exchanges[0].site = CallSite("other.py", 1)
     session.search.learn("test", once(), is_comparable=True)

@@ -35,7 +35,7 @@ def checked(folder, *programs, **options):
     """Check one test for each pair of a stack and a behaviour. Return the JSON report, with the text added."""
     session = CheckSession(CheckOptions(folder, folder / "report.json", **options))
     modules = ProjectModules(folder, PYTHON_SUFFIXES, lambda file: file.startswith("test_"))
-    session.use_modules(modules, modules.excluded)
+    session.name_left_out(modules.excluded)
     for number, program in enumerate(programs):
         session.search.learn(str(number), run_of(*program, False), is_comparable=True)
     runner = Runner(lambda plan: {test: run_of(*programs[int(test)], plan[test]) for test in plan}, 1, 3, 2)
@@ -58,10 +58,10 @@ def save(file, text):
     return file
 
 
-def old_baseline(folder, file, line, function=None):
-    """A baseline as release 0.4.0 wrote it."""
+def baseline_of(folder, file, line, function=None):
+    """A baseline with one entry and no fingerprint, as when the source cannot be read."""
     entry = {"kind": "lost-reply", "file": file, "line": line, "function": function, "operation": "UpdateItem"}
-    return save(folder / "known.json", json.dumps({"findings": [entry]}))
+    return save(folder / "known.json", json.dumps({"rules_version": 4, "findings": [entry]}))
 
 
 def test_an_entry_accepts_its_own_site_wherever_that_moves(tmp_path):
@@ -97,15 +97,9 @@ def test_accepting_a_lines_own_request_hides_nothing_in_the_functions_that_it_ca
     assert places(checked(tmp_path, inner, baseline=known)) == ["inner.py:7"]
 
 
-def test_an_old_entry_accepts_one_finding_even_if_correct_code_has_taken_its_line(tmp_path):
-    report = checked(tmp_path, at(3, "is safe"), at(5), at(9), baseline=old_baseline(tmp_path, "app.py", 3))
+def test_an_entry_without_text_accepts_one_finding_even_if_correct_code_has_taken_its_line(tmp_path):
+    report = checked(tmp_path, at(3, "is safe"), at(5), at(9), baseline=baseline_of(tmp_path, "app.py", 3))
     assert (places(report, "accepted"), places(report)) == (["app.py:5"], ["app.py:9"])
-
-
-def test_an_old_entry_may_name_the_javascript_function_that_awaited_the_site(tmp_path):
-    program = at(4, file="app.js", function="handle", through=[SourceLine("jars.js", 7, "add")])
-    report = checked(tmp_path, program, baseline=old_baseline(tmp_path, "app.js", 4, "handle"))
-    assert (places(report), places(report, "accepted")) == ([], ["app.js:4"])
 
 
 def test_naming_a_wrapper_covers_all_its_callers(tmp_path):
@@ -114,7 +108,7 @@ def test_naming_a_wrapper_covers_all_its_callers(tmp_path):
         assert places(checked(tmp_path, *programs, only=(name,))) == ["app.py:1", "app.py:2"]
     assert places(checked(tmp_path, *programs, only=("app.py:2",))) == ["app.py:2"]
     save(tmp_path / "db.py", "send()\n")
-    renewed = checked(tmp_path, *programs, baseline=old_baseline(tmp_path, *WRAPPER))
+    renewed = checked(tmp_path, *programs, baseline=baseline_of(tmp_path, *WRAPPER))
     assert places(renewed) == ["app.py:3"]
     assert places(checked(tmp_path, *programs, baseline=save(tmp_path / "new.json", json.dumps(renewed)))) == []
     save(tmp_path / "db.py", "send()  # trizone: accept\n")
@@ -128,7 +122,7 @@ def test_a_builds_copy_is_reported_as_its_source_and_either_can_be_named(tmp_pat
     programs = [at(line, file=COPY) for line in (1, 2, 3)]
     for only in ((), (f"{COPY}:2",), ("shop/app.py:3",)):
         assert places(checked(tmp_path, *programs, only=only)) == ["shop/app.py:3"]
-    assert places(checked(tmp_path, programs[1], baseline=old_baseline(tmp_path, COPY, 2))) == []
+    assert places(checked(tmp_path, programs[1], baseline=baseline_of(tmp_path, COPY, 2))) == []
     save(tmp_path / "shop/app.py", "changed()\n")
     assert places(checked(tmp_path, programs[1])) == [f"{COPY}:2"]
 
@@ -205,32 +199,6 @@ def test_a_deferred_finding_is_a_warning_until_the_baseline_is_renewed(tmp_path,
     assert (places(report, "accepted"), places(report), report["failed"]) == (["app.py:1"], ["app.py:2"], True)
 
 
-IN_HELPER, FROM_HELPER = SourceLine("db_utils.py", 1, ""), SourceLine("db_utils.py", 2, "")
-IN_APP, NEW_IN_APP = SourceLine("app.py", 1, ""), SourceLine("app.py", 2, "new")
-
-
-@pytest.mark.parametrize(
-    ("version", "seen", "stack", "fails"),
-    [
-        pytest.param(3, [], [IN_HELPER], False, id="no site was left"),
-        pytest.param(3, [IN_APP], [IN_HELPER], False, id="its own request"),
-        pytest.param(3, [WRAPPER], [WRAPPER, FROM_HELPER], False, id="its request through a wrapper"),
-        pytest.param(3, [IN_APP], [IN_APP, FROM_HELPER], False, id="its call of a known site"),
-        pytest.param(3, [IN_APP], [NEW_IN_APP, FROM_HELPER], True, id="its call of a new site"),
-        pytest.param(3, [IN_APP], [IN_APP], True, id="another module"),
-        pytest.param(3, [FROM_HELPER], [IN_HELPER], True, id="the baseline has checked it"),
-        pytest.param(2, [IN_APP], [IN_HELPER], True, id="a baseline of 0.5.0"),
-        pytest.param(4, [IN_APP], [IN_HELPER], True, id="a renewed baseline"),
-    ],
-)
-def test_findings_of_a_guessed_helper_are_deferred_only_under_0_6_0(tmp_path, version, seen, stack, fails):
-    save(tmp_path / "test_it.py", "import db_utils")
-    sites = [each._asdict() | {"operation": "UpdateItem"} for each in seen]
-    known = save(tmp_path / "known.json", json.dumps({"rules_version": version, "findings": [], "sites": sites}))
-    report = checked(tmp_path, (stack, "doubles"), baseline=known)
-    assert ([each["deferred"] for each in report["findings"]], report["failed"]) == ([not fails], fails)
-
-
 def test_the_summary_names_every_excluded_module(tmp_path):
     names = [f"seed_{number:02}.py" for number in range(30)]
     for name in (*names, "test_it.py"):
@@ -238,12 +206,23 @@ def test_the_summary_names_every_excluded_module(tmp_path):
     assert re.findall(r"\w+\.py\b(?!:)", checked(tmp_path, at(1, "is safe"))["text"]) == names
 
 
-@pytest.mark.parametrize(("members", "fails"), [({}, False), ({"complete": True}, True)])
-def test_the_member_complete_dates_a_report_without_a_version(tmp_path, monkeypatch, members, fails):
-    monkeypatch.setattr(rule_versions, "ADDED_RULES", [rule_versions.AddedRule(2, lambda _: True)])
-    sites = [{"kind": None, "file": "app.py", "line": 1, "operation": "UpdateItem"}, "malformed", {"file": []}]
-    known = save(tmp_path / "known.json", json.dumps({"findings": [], "not_exercised": sites} | members))
-    assert checked(tmp_path, at(1), baseline=known)["failed"] is fails
+@pytest.mark.parametrize(
+    ("members", "problem"),
+    [
+        ({}, "is from before release 0.7.0"),
+        ({"rules_version": 3}, "is from before release 0.7.0"),
+        ({"rules_version": 4, "sites": [{"file": "a.py", "line": 7, "rules_version": 3}]}, "0.7.0: a.py:7"),
+    ],
+)
+def test_a_baseline_or_site_of_older_rules_is_refused(tmp_path, members, problem):
+    known = save(tmp_path / "known.json", json.dumps({"findings": []} | members))
+    with pytest.raises(ValueError, match=f"{problem}. Renew it"):
+        checked(tmp_path, baseline=known)
+
+
+def test_malformed_sites_are_skipped(tmp_path):
+    report = {"rules_version": 4, "findings": [], "not_exercised": ["malformed", {"file": []}]}
+    assert checked(tmp_path, at(1), baseline=save(tmp_path / "known.json", json.dumps(report)))["failed"]
 
 
 @pytest.mark.parametrize("version", ["2", 0, True, None])

@@ -160,4 +160,4 @@ def test_names_that_do_not_vary_stay():
     hexadecimal, only_once = scan("users-1a2b3c4d"), scan("audit", IndexName="by-day")
     shapes = ShapeNames([hexadecimal, only_once, scan("t-QWERTY")], [scan("users-9f8e7d6c"), scan("t-ASDFGH")])
     kept = [shapes.name_of(each) for each in (hexadecimal, only_once)]
-    assert [(each.table, each.is_learned) for each in kept] == [("users-*", False), ("audit", False)]
+    assert [each.table for each in kept] == ["users-*", "audit"]

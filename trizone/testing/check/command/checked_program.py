@@ -103,7 +103,7 @@ async def check_program(
         with temporary_folder() as folder:
             environment = program_environment(command, folder, started.endpoint, options.region)
             program = _Program(command, environment, front, stop, folder, session.options.root)
-            session.use_modules(program.modules, program.modules.excluded)
+            session.name_left_out(program.modules.excluded)
             refused: list[str] = []
             with suppress(_InterruptedError):
                 code, runs = await program.first_run()

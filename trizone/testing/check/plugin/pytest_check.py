@@ -106,7 +106,7 @@ class CheckPlugin:
         self._run = run
         self._session = session
         self._sites = CallSites(session.options.root)
-        session.use_modules(self._sites.modules, self._sites.left_out)
+        session.name_left_out(self._sites.left_out)
         self._origins = Origins(self._sites, run.patches)
         self._watchdog = Watchdog(self._sites)
         run.label_requests(self._origins.header)
