@@ -32,7 +32,7 @@ if __name__ == "__main__":
             from trizone.cli.stacks.commands import template_parser
 
             client = RouterClient(endpoint)
-            arguments = template_parser(argparse.ArgumentParser()).parse_args(template)
+            arguments = template_parser(argparse.ArgumentParser(allow_abbrev=False)).parse_args(template)
             files = seeds_of(client, arguments)
         seed_cluster(Path(seed), Path(data), endpoint, print_progress_to_stderr, append=bool(append), files=files)
     except ApiError as error:

@@ -43,7 +43,7 @@ type Main[S] = Callable[[S, asyncio.Event], Awaitable[None]]
 def run_service[S: Settings](service: str, kind: type[S], main: Main[S], argv: Sequence[str] | None = None) -> int:
     """Run a service until SIGTERM or SIGINT; its exit code. Settings come from `--config FILE`, which may be given
     several times, and from the environment."""
-    parser = argparse.ArgumentParser(prog=service)
+    parser = argparse.ArgumentParser(prog=service, allow_abbrev=False)
     parser.add_argument("--config", metavar="FILE", action="append", default=[], help=CONFIG_HELP)
     paths = parser.parse_args(argv).config
     # After any use of TLS, gRPC delays the exit by up to 2 s until its objects are freed. Python never frees them all.

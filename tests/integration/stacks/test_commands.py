@@ -312,11 +312,6 @@ def test_the_container_takes_its_stack_from_a_variable(monkeypatch):
     assert (template_argv(given), given.set) == (["/app/template.yaml", "--name=shop"], [])
 
 
-def test_released_abbreviations_stay():
-    given = parser().parse_args(["up", "--s", "a=b", "--n", "2", "--par", "1GB", "--p", "1", "--c", "keys"])
-    assert (given.set, given.nodes_per_zone, given.partition_bytes, given.port) == ([("a", "b")], 2, 10**9, 1)
-
-
 def test_a_stand_in_may_later_be_declared(trizone_cluster, tmp_path):
     orders, file = samples.table(TableName={"Ref": "Name"}), tmp_path / "shop.json"
     file.write_text(samples.template(Orders=orders, Name={"Type": "AWS::SQS::Queue"}))

@@ -13,7 +13,7 @@ from tests.support.launching import Up, finished, running, trizone_command
 from tests.support.samples.stacks import STREAM, TTL, mapping, nested, table, template, write
 from tests.support.strict import both_positions
 from trizone import Cluster
-from trizone.__main__ import main, parser
+from trizone.__main__ import main
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.features import Feature
 from trizone.dynamo.strict import StrictRule
@@ -266,11 +266,6 @@ def test_run_and_up_load_the_seeds_of_their_stack(folder, name):
     with running("--port=0", "--ephemeral", "--set=log_segment_bytes=1048576", *options) as up:
         up.line_with(f"1 row from 1 file into {name}")
         up.endpoint()
-
-
-def test_released_abbreviations_still_mean_the_stage():
-    assert parser().parse_args(["stack", "deploy", "file", "--s", "prod"]).stage == "prod"
-    assert str(parser().parse_args(["run", "--see", "folder", "--s", "a=b", "true"]).seed) == "folder"
 
 
 @pytest.mark.parametrize("other_id", ["Orders", "Posts"])

@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 
 from tests.integration.data_tools.loading.copy_sides import orders
-from trizone.__main__ import parser
 from trizone.data_tools.loading import worker
 from trizone.data_tools.loading.options import ImportOptions
 from trizone.errors import CommandError
@@ -98,10 +97,3 @@ async def test_the_consoles_import_does_not_write_to_aws(sides, tmp_path):
     with pytest.raises(CommandError, match="DynamoDB on AWS"):
         await worker.import_in_worker(job, tmp_path, print)
     assert not sides.destination.calls
-
-
-def test_the_new_options_leave_the_abbreviations_alone():
-    parsed = parser().parse_args(["table", "copy", "--from", "a:1", "--c", "a.toml", "--re", "5", "--a"])
-    assert (parsed.config, parsed.read_units, parsed.aws) == (["a.toml"], 5, True)
-    parsed = parser().parse_args(["table", "backfill", "t", "--set", "a=b", "--write-units", "1", "--c", "a.json"])
-    assert parsed.checkpoint == Path("a.json")

@@ -12,7 +12,6 @@ import pytest
 from tests.support.launching import finished, running
 from tests.support.waiting import eventually
 from trizone import Cluster
-from trizone.__main__ import parser
 from trizone.data_tools.loading.seeding import load_seed, seed_cluster
 from trizone.errors import CommandError
 from trizone.toolkit.client.router_client import RouterClient
@@ -260,7 +259,3 @@ def test_the_fixtures_follow_the_seed_fixture_and_the_marker(tmp_path):
     environment = os.environ | {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
     done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True)
     assert "3 passed" in done.stdout, done.stdout
-
-
-def test_the_released_abbreviation_of_set_stays():
-    assert parser().parse_args(["up", "--se", "a=b"]).set == [("a", "b")]

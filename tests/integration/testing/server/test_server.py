@@ -245,11 +245,6 @@ def test_an_empty_key_does_not_mean_all_keys(capsys):
     assert "is not an access key" in capsys.readouterr().err
 
 
-def test_released_abbreviations_keep_their_meaning():
-    arguments = parser("up").parse_args(["up", "--s", "a=b", "--ro", "2"])
-    assert (arguments.set, arguments.routers, arguments.single_process) == ([("a", "b")], 2, False)
-
-
 @pytest.mark.slow
 def test_a_bad_seed_or_another_address_ends_the_start(tmp_path):
     (tmp_path / "orders.json").write_text("{")
