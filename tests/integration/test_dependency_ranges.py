@@ -41,12 +41,3 @@ def test_conformance_and_vector_searches_pass_with_the_lowest_and_the_highest_ve
         highest = pool.submit(check_versions, "highest", tmp_path / "highest")
     lowest.result()
     highest.result()
-
-
-@pytest.mark.parametrize(("wanted", "has_switch"), [("==1.80.0", True), ("<1.83", True), ("<1.84", False), ("", False)])
-def test_the_older_poller_is_chosen_silently_and_only_where_grpc_knows_it(wanted, has_switch, tmp_path, monkeypatch):
-    monkeypatch.delenv("GRPC_EXPERIMENTS", raising=False)
-    run(*UV, "pip", "install", "--python", sys.executable, "--target", ".", f"grpcio{wanted}", cwd=tmp_path)
-    program = "import os, trizone.cluster.net.grpc_transport, grpc; grpc.server(None)\n"
-    program += "print('GRPC_EXPERIMENTS' in os.environ)"
-    assert run(sys.executable, "-c", program, cwd=tmp_path) == f"{has_switch}\n"

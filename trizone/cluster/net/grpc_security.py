@@ -10,16 +10,11 @@ import logging
 import os
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from importlib.metadata import version
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, unquote
 
 # Silence gRPC's core on stderr; this module reports those failures as errors.
 os.environ.setdefault("GRPC_VERBOSITY", "NONE")
-# The older poller saves a thread switch for each message: docs/developing/decisions/0018-grpc-version.md
-# Later versions lack the first switch, and some say so on stderr at any verbosity.
-if version("grpcio").startswith(("1.80.", "1.81.", "1.82.")):
-    os.environ.setdefault("GRPC_EXPERIMENTS", "-event_engine_poller_for_python,-event_engine_fork")
 
 import grpc
 from grpc import aio
