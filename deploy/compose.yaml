@@ -136,7 +136,7 @@ services:
       - --storage.tsdb.path=/prometheus
       - --storage.tsdb.retention.time=15d
       - --enable-feature=expand-external-labels
-    environment: { RUNBOOK_URL: "${RUNBOOK_URL:-http://127.0.0.1:8900/using/troubleshooting.html}" }
+    environment: { RUNBOOK_URL: "${RUNBOOK_URL:-http://127.0.0.1:8900/using/alerts.html}" }
     networks: [cluster]
     ports: ["127.0.0.1:9090:9090"]
     volumes: ["./prometheus:/etc/prometheus:ro", "prometheus:/prometheus"]

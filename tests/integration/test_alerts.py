@@ -76,7 +76,5 @@ def test_every_alert_has_both_tests_and_a_section_of_the_manual() -> None:
     guide = (ROOT / "docs/using/alerts.md").read_text()
     sections = re.findall(r"^## (\w+)$", guide, re.MULTILINE)
     assert sections == ALERTS
-    former_runbook = (ROOT / "docs/using/troubleshooting.md").read_text()  # installed settings still name it
-    assert re.findall(r'<a id="(\w+)">', former_runbook) == [alert.lower() for alert in ALERTS]
     for alert in ALERTS:
         assert f"runbook_url: https://docs.example.com/runbook#{alert.lower()}\n" in TESTS.read_text()

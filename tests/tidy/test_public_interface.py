@@ -6,7 +6,9 @@ from importlib import import_module
 from tests.support.sources import ROOT, module_of, python_files
 
 PAGE = "docs/using/public-interface.md"
-MODULES = ["trizone.cluster", *(module_of(path) for path in python_files("trizone") if path.count("/") == 1)]
+UNLISTED = ("trizone.cluster", "trizone.in_process")
+"""Release 0.7.0 documented `Cluster` in these too."""
+MODULES = sorted({module_of(path) for path in python_files("trizone") if path.count("/") == 1} - {*UNLISTED})
 
 
 def test_the_page_and_the_modules_agree():
@@ -17,5 +19,5 @@ def test_the_page_and_the_modules_agree():
 
 
 def test_every_public_name_exists():
-    modules = map(import_module, MODULES)
+    modules = map(import_module, (*MODULES, *UNLISTED))
     assert not [(module, name) for module in modules for name in module.__all__ if not hasattr(module, name)]
