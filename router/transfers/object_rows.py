@@ -1,18 +1,23 @@
 """Reads the rows of an object on the event loop.
 
-The parsers pull from a blocking file. The download stays further ahead than a record can be long, so they never wait.
+The parsers pull from a blocking file. The download stays further ahead than a record can be long, so they never wait
+for it. Ion's reader waits for its worker process, and says so beforehand.
 
 An import's job shares the router with clients: `steps.rest` pauses for them, and `steps.begin` keeps the wait for a
 download from counting as the job's work.
 """
 
+import asyncio
 import io
+import os
 from collections import deque
 from collections.abc import AsyncIterator, Iterable
+from contextlib import closing
 from typing import IO, Any, Final, cast
 
 from trizone.cluster.objects.store import ObjectInfo, ObjectStore, StoreUnavailableError
 from trizone.cluster.runtime.pace import JobSteps
+from trizone.dynamo.errors import unavailable
 from trizone.formats.bookmarks import Bookmark, BookmarkedRows
 from trizone.formats.rows import (
     RECORD_BYTES_MAX,
@@ -66,14 +71,21 @@ class ObjectRows(io.RawIOBase):
             raise StoreUnavailableError(f"The object {self._info.key} changed while it was read: {error}") from error
         await self._fetch()
         self._reader = reader
-        for index, row in reader.rows():
-            # The parser yields None for input without a row, such as a blank line, which allows a pause.
-            if row is not None and index >= skip:
-                yield index, row
-            if self._is_short():
-                await self._fetch()
-            elif row is None or index < skip:  # the caller rests only after rows that it gets
-                await self._steps.rest()
+        awaited: list[int] = []
+        with closing(reader.rows(awaited.append)) as rows:
+            try:
+                for index, row in rows:
+                    # The parser yields None for input without a row, such as a blank line, which allows a pause.
+                    if row is not None and index >= skip:
+                        yield index, row
+                    if awaited:
+                        await self._wait_for(awaited.pop())
+                    if self._is_short():
+                        await self._fetch()
+                    elif row is None or index < skip:  # the caller rests only after rows that it gets
+                        await self._steps.rest()
+            except ChildProcessError as error:  # no fault of the file, so the job goes on later
+                raise unavailable(str(error)) from error
 
     def readinto(self, buffer: Any) -> int:
         """Give the parser downloaded bytes. Raises FileError if it runs out of them."""
@@ -95,6 +107,18 @@ class ObjectRows(io.RawIOBase):
         self._ranges.clear()
         self._fetched = self.consumed = offset
         return offset
+
+    async def _wait_for(self, descriptor: int) -> None:
+        """Wait until the descriptor is readable, which counts as rest."""
+        loop, readable = asyncio.get_running_loop(), asyncio.Event()
+        self._steps.end()
+        loop.add_reader(descriptor, readable.set)
+        try:
+            await readable.wait()
+        finally:
+            loop.remove_reader(descriptor)
+            os.set_blocking(descriptor, True)  # uvloop has changed that
+        self._steps.begin()
 
     async def _take_steps(self, steps: Iterable[None]) -> None:
         """Run the steps of a reader, and keep the download ahead of it."""

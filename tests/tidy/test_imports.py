@@ -28,6 +28,7 @@ MAY_IMPORT = {
         "lmdb",
         "obstore",
         "uvloop",
+        "webencodings",
     },
     "formats": {
         "dynamo",
@@ -47,7 +48,7 @@ MAY_IMPORT = {
     "replicator": {*BASE, *LIBRARIES},
     "trizone": {
         *(*BASE, *SERVICES, *LIBRARIES, "formats", "cryptography", "boto3", "botocore", "pytest", "uvloop"),
-        *("_pytest", "api", "fastapi", "nicegui", "prompt_toolkit", "shtab", "starlette", "uvicorn"),
+        *("_pytest", "api", "fastapi", "nicegui", "prompt_toolkit", "shtab", "starlette", "uvicorn", "webencodings"),
     },
 }
 
@@ -98,7 +99,8 @@ ONLY_IN = {
     "numpy": tuple(f"storagenode/vectors/{name}.py" for name in ("blocks", "results", "scoring")),
     "prompt_toolkit": ("trizone/cli/shell/prompt.py",),
     "obstore": ("trizone/cluster/objects/s3.py",),
-    "amazon": ("trizone/formats/ion_parser.py", "trizone/formats/ion_rows.py", "trizone/formats/ion_symbols.py"),
+    "amazon": ("trizone/formats/ion_values.py",),
+    "webencodings": ("trizone/cluster/runtime/text_decoding.py", "trizone/testing/server/pytest_program.py"),
     "openpyxl": ("trizone/formats/sheets/workbooks.py", "trizone/formats/sheets/workbook_parts.py"),
     "aiohappyeyeballs": ("trizone/cluster/net/http_client.py",),
     "httptools": ("trizone/api/http/connection.py", "trizone/cluster/net/http_client.py"),
@@ -229,9 +231,11 @@ def test_tools_import_only_the_routers_interface() -> None:
     assert not [(path, name) for path, name in imports if _part_below("trizone.router", name) not in allowed]
 
 
-def test_templates_need_no_other_package() -> None:
+def test_templates_need_only_the_decoder_of_other_packages() -> None:
     paths = [path for path in python_files("trizone") if path.startswith("trizone/formats/templates/")]
-    assert set().union(*map(_top_levels, paths)) - sys.stdlib_module_names == {"formats", "yaml"}
+    assert set().union(*map(_top_levels, paths)) - sys.stdlib_module_names == {"cluster", "formats", "yaml"}
+    of_cluster = {name for path in paths for name in imported_modules(tree(path)) if name.startswith("trizone.cluster")}
+    assert all(name.startswith("trizone.cluster.runtime.text_decoding") for name in of_cluster)
 
 
 def test_only_entry_points_import_the_command_line() -> None:

@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from tests.support.sources import ROOT, module_of, python_files, tree
-from trizone.testing.redirect.outside import is_portable
+from trizone.testing.redirect.outside import DECODER, is_portable
 
 MODULES = {module_of(path): path for path in python_files("trizone")}
 OF_THE_PROJECT = {"pytest", "_pytest", "boto3", "botocore"}
@@ -49,7 +49,7 @@ def unportable(module):
         names |= {getattr(node, field, None) for field in ("attr", "module", "name", "arg")}
         if isinstance(node, ast.Name) and node.id.endswith("ExceptionGroup"):
             names.add(node.id)
-    available = OF_THE_PROJECT | sys.stdlib_module_names
+    available = OF_THE_PROJECT | {DECODER} | sys.stdlib_module_names
     missing = {each for each in imported if not is_portable(each) and each.partition(".")[0] not in available}
     return missing - NEED_AN_INSTALLATION | names & AFTER_3_10
 

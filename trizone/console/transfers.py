@@ -93,7 +93,10 @@ async def import_upload(session: ConsoleSession, file: Path, options: ImportOpti
     try:
         with counted_as_long_job():
             result = await import_in_worker(job, file.parent, note)
-        complete, lines = result.complete, [*(table.summary() for table in result.tables), *warnings]
+        complete, lines = (
+            result.complete,
+            [line for table in result.tables for line in table.summary().split("\n")] + warnings,
+        )
     except CommandError as error:
         complete, lines = False, [*warnings, str(error)]
     return complete, "\n".join(line[:REPORT_LINE_LENGTH_MAX] for line in lines)

@@ -9,5 +9,6 @@ Exports: `export_writer.py` writes an export to an object store, with the lines 
 
 Templates: `templates/` reads CloudFormation, SAM and Serverless templates, and resolves their tables and triggers.
 
-Only `templates/files/` opens files. The other modules work on the bytes, streams or object store that they are given.
+Only `templates/files/` opens files, and only `ion_rows.py` starts a process, `ion_worker.py`.
+The other modules work on the bytes, streams or object store that they are given.
 """

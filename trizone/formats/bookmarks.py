@@ -7,13 +7,14 @@ on earlier values, and UTF-16 get no bookmarks.
 
 import codecs
 import io
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from typing import IO
 
 import msgspec
 
+from trizone.cluster.runtime.text_decoding import is_utf16
 from trizone.formats.reader import read_rows
-from trizone.formats.rows import RECORD_BYTES_MAX, FileError, FileRow, ReadOptions
+from trizone.formats.rows import RECORD_BYTES_MAX, FileError, FileRow, OnWait, ReadOptions
 from trizone.formats.streams import STEP_BYTES, Decompressor, text_lines
 
 
@@ -64,10 +65,12 @@ class BookmarkedRows:
         self._content.unread(head + b"\n" if head.endswith(b"\r") else head)  # no blank line may join that ending
         self._start = bookmark
 
-    def rows(self) -> Iterator[tuple[int, FileRow | None]]:
+    def rows(self, on_wait: OnWait | None = None) -> Generator[tuple[int, FileRow | None]]:
         """Yield what `read_rows` does, each with the number of rows before it."""
         start, index, line_shift = self._start, 0, 0
-        for row in read_rows(self._file, self._options, content=self._content, split=self._counted_lines):
+        for row in read_rows(
+            self._file, self._options, content=self._content, split=self._counted_lines, on_wait=on_wait
+        ):
             if row is None:
                 yield index, None
             elif start is not None:
@@ -83,10 +86,10 @@ class BookmarkedRows:
 
     def _counted_lines(self, content: io.BufferedReader, encoding: str, cut_at: int) -> Iterator[str]:
         start = content.peek(len(codecs.BOM_UTF8))
-        self._is_utf8 = not encoding and not start.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+        self._is_utf8 = not encoding and not is_utf16(start)
         self._offset = len(codecs.BOM_UTF8) if start.startswith(codecs.BOM_UTF8) else 0
         for line in text_lines(content, encoding, cut_at):
             self._lines += 1
             if self._is_utf8:
-                self._offset += len(line if line.isascii() else line.encode(errors="surrogateescape"))
+                self._offset += len(line if line.isascii() else line.encode())
             yield line

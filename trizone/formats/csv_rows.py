@@ -18,14 +18,12 @@ from trizone.formats.rows import (
     FileError,
     FileRow,
     Findings,
-    NotUtf8Error,
     ReadOptions,
     Rows,
-    error_row,
 )
 from trizone.formats.sheets.columns import HEADER_LINES_MAX, Record, has_keys, no_header_message, sheet_rows
 from trizone.formats.signatures import START_BYTES, signature_of
-from trizone.formats.streams import is_decoded, peek_lines
+from trizone.formats.streams import peek_lines
 
 _USUAL_DELIMITERS: Final = ",;\t|"
 _PROSE_DELIMITERS: Final = ": "
@@ -41,7 +39,11 @@ def csv_rows(lines: Iterator[str], options: ReadOptions, findings: Findings) -> 
     padded = options.trim  # whether to drop the spaces after a delimiter
     if options.lenient and not options.header:
         start, lines = peek_lines(lines, HEADER_LINES_MAX)
-        skipped, delimiter = _find_header(start, options)
+        try:
+            skipped, delimiter = _find_header(start, options)
+        except FileError:
+            list(islice(lines, len(start) + 1))  # raises the error that may have hidden the header
+            raise
         header = start[skipped] if start else ""
         # A header such as "id, name", with a space after every delimiter, shows that the whole file is padded.
         if delimiter in header and header.count(delimiter) == header.count(delimiter + " "):
@@ -71,10 +73,7 @@ def _find_header(lines: list[str], options: ReadOptions) -> tuple[int, str]:
                 fitting = [each for each in delimiters if has_keys(cells[each], options.keys, exactly=exactly)]
                 if fitting and (exactly or delimiters != _PROSE_DELIMITERS):
                     return at, max(fitting, key=lambda each: len(cells[each]))
-    first = lines[filled[0]].strip()[:200]
-    if not is_decoded(first):
-        raise NotUtf8Error
-    raise FileError(no_header_message(options.keys, first))
+    raise FileError(no_header_message(options.keys, lines[filled[0]].strip()))
 
 
 class _Lines:
@@ -105,6 +104,8 @@ class _Lines:
             # would repeat its error. Doing that from each of its lines would take quadratic time, so fail at once.
             raise csv.Error(self._failure)
         line = self._unread.popleft() if self._unread else next(self._lines)
+        if not self._record:
+            line = line.removeprefix("\ufeff")  # the byte order mark of a file that was appended to another
         self._record.append(line)
         self._length += len(line)
         return self._padding.sub(r"\1", line) if self._padding and len(self._record) == 1 else line
@@ -127,7 +128,7 @@ class _Lines:
 def _records(lines: _Lines, delimiter: str, padded: bool, options: ReadOptions) -> Iterator[Record]:
     """Yield each record's line number and cells, or an error row, or None if it is blank."""
     reader = csv.reader(lines, delimiter=delimiter, skipinitialspace=padded, strict=True)
-    is_first = not options.header  # whether the next record is the header, whose encoding `sheet_rows` checks
+    is_first = not options.header  # whether the next record is the header
     while True:
         line = lines.begin_record()
         try:
@@ -141,11 +142,10 @@ def _records(lines: _Lines, delimiter: str, padded: bool, options: ReadOptions) 
             advice = advice if options.lenient and "after" in str(error) else ""
             yield FileRow(line, error=f"The row is not valid CSV: {error}{advice}", malformed=True)
             continue
-        text = "".join(cells)
-        if not text.strip():
+        if not "".join(cells).strip():
             yield None
         elif len(cells) - cells.count("") > VALUES_MAX // 2:  # a filled cell adds both a name and a value to the item
             yield FileRow(line, error=TOO_MANY_VALUES, malformed=is_first)
         else:
-            yield (line, cells) if is_first or is_decoded(text) else error_row(line, NotUtf8Error())
+            yield line, cells
             is_first = False

@@ -1,81 +1,138 @@
-"""Reads items from Amazon Ion, text or binary. Sets are lists with the annotation `$dynamodb_SS`, `_NS` or `_BS`."""
+"""Reads the rows of an Ion file through a worker process, `ion_worker.py`, which bounds the cost of parsing.
 
+The reader sends the file's options, and then a piece of the file whenever a `Reply` asks for one. The worker parses
+that piece while the caller takes the reply's rows. A worker that has finished its file is kept for the next one,
+because starting it takes longer than a small file does.
+"""
+
+import atexit
 import io
-from base64 import b64encode
-from collections.abc import Mapping
-from decimal import Decimal
-from itertools import count
-from typing import Any
+import os
+import signal
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import suppress
+from functools import partial
+from multiprocessing import Pipe
+from typing import Final
 
-from amazon.ion.simple_types import IonPyBool, IonPyNull, IonPySymbol
+import msgspec
 
-from trizone.dynamo.values import AttributeValue
-from trizone.formats.ion_binary import NO_VALUE, VERSION_MARKER, AnnotatedList, binary_values
-from trizone.formats.ion_parser import text_values
-from trizone.formats.rows import FileRow, ReadOptions, Rows, row_of
+from trizone.cluster.runtime.text_decoding import PIECE_BYTES, EncodingError
+from trizone.formats.rows import FileError, FileRow, OnWait, ReadOptions, Rows
+from trizone.formats.streams import text_pieces
 
-_SETS = {f"$dynamodb_{kind}": kind for kind in ("SS", "NS", "BS")}
+VERSION_MARKER: Final = b"\xe0\x01\x00\xea"
+"""Binary Ion begins with this."""
+RECORD_CPU_S = 5.0
+"""The densest item of 400 KB takes about a second."""
+MEMORY_BYTES: Final = 512 << 20
+_CRASHES: Final = (signal.SIGSEGV, signal.SIGBUS, signal.SIGABRT)
+
+_decode_row: Final = msgspec.json.Decoder(FileRow).decode
 
 
-def ion_rows(content: io.BufferedReader, options: ReadOptions) -> Rows:
-    """Yield one row for each top-level value. Raises FileError at a syntax error.
+class Reply(msgspec.Struct):
+    """The rows since the last reply, each as JSON. The file's last reply may have the `error` that ends it."""
 
-    Yield None where the parser gives `NO_VALUE`: for Ion's own metadata, and for a pause within a long value.
+    rows: list[bytes]
+    needs_input: bool = False
+    is_last: bool = False
+    error: str = ""
+
+
+class _Worker:
+    """The process and its connection. The methods raise FileError, or ChildProcessError if no file is at fault."""
+
+    def __init__(self) -> None:
+        try:
+            self.connection, theirs = Pipe()
+            with theirs:
+                self.process = subprocess.Popen(
+                    [sys.executable, "-P", "-m", "trizone.formats.ion_worker"],
+                    stdin=theirs.fileno(),
+                    stdout=subprocess.DEVNULL,
+                    start_new_session=True,  # Ctrl-C is for the caller
+                )
+        except OSError as error:
+            raise ChildProcessError(f"The process that parses Ion cannot be started: {error.strerror}") from error
+
+    def send(self, data: bytes) -> None:
+        with suppress(ConnectionError):  # `receive` finds out why
+            self.connection.send_bytes(data)
+
+    def receive(self) -> Reply:
+        with suppress(EOFError, OSError):
+            return msgspec.msgpack.decode(self.connection.recv_bytes(), type=Reply)
+        self.close()
+        code = self.process.returncode
+        if code == 128 + signal.SIGPROF:
+            raise FileError(f"The record takes more than {RECORD_CPU_S:g} s to parse")
+        if code - 128 in _CRASHES:
+            raise FileError("The record is damaged or too large, and has crashed Ion's parser")
+        raise ChildProcessError(f"The process that parses Ion has ended with the code {code}")
+
+    def close(self) -> None:
+        if self.process.returncode is None:
+            with suppress(ProcessLookupError, PermissionError):  # macOS refuses to signal a group that has ended
+                os.killpg(self.process.pid, signal.SIGKILL)
+        self.process.wait()
+        self.connection.close()
+
+
+_idle: Final[list[_Worker]] = []
+
+
+def ion_rows(content: io.BufferedReader, options: ReadOptions, on_wait: OnWait | None = None) -> Rows:
+    """Yield a row for each top-level value, and None for each reply.
+
+    Raises FileError, EncodingError and ChildProcessError.
     """
-    if content.peek(len(VERSION_MARKER)).startswith(VERSION_MARKER):
-        values = binary_values(content, options.values_max)
-    else:
-        values = text_values(content, options.encoding, options.values_max)
-    numbers = count(1)
-    for value in values:
-        yield None if value is NO_VALUE else _row(next(numbers), value, options)
-
-
-def _row(number: int, value: Any, options: ReadOptions) -> FileRow:
-    """Convert the file's `number`th value to a row, which has either an item or an error."""
-    if isinstance(value, Mapping) and value.keys() == {"Record"}:  # a change in an incremental export
-        value = value["Record"]
-    record = dict(value) if isinstance(value, Mapping) else value
+    pieces = _pieces(content, options.encoding)
+    worker = _take_worker()
+    reply = Reply([])
+    damage: Exception | None = None
     try:
-        # An item is the content of a map. Any other value becomes "", which fails the item's later validation.
-        return row_of(number, record, options, lambda item: _tagged(item).get("M", ""))
-    except RecursionError:
-        return FileRow(number, error="The value is nested too deeply")
-    except ValueError as error:
-        return FileRow(number, error=str(error))
+        worker.send(msgspec.json.encode((options, RECORD_CPU_S)))
+        while not reply.is_last:
+            if on_wait:
+                on_wait(worker.connection.fileno())
+            yield None
+            reply = worker.receive()
+            if reply.needs_input:
+                try:
+                    piece = b"" if damage else next(pieces, b"")
+                except (FileError, EncodingError) as error:  # end the file here, to get the rows before the damage
+                    piece, damage = b"", error
+                worker.send(piece)
+            yield from map(_decode_row, reply.rows)
+    finally:
+        if reply.is_last and not _idle:
+            _idle.append(worker)
+        else:
+            worker.close()
+    if damage or reply.error:
+        raise damage or FileError(reply.error)
 
 
-def _tagged(value: Any) -> AttributeValue:
-    """Convert an Ion value to DynamoDB JSON. Raises ValueError."""
-    match value:
-        case str():
-            return {"S": str(value)}
-        case None | IonPyNull():
-            return {"NULL": True}
-        case bool() | IonPyBool():
-            return {"BOOL": bool(value)}
-        case Decimal() | int() | float():
-            return {"N": str(value)}
-        case bytes():
-            return {"B": b64encode(value).decode()}
-        case dict() | Mapping() if None not in value:  # None is a field name whose symbol has no text
-            return {"M": {name: _tagged(each) for name, each in value.items()}}
-        case list():
-            return _list_or_set(value)
-        case IonPySymbol(text=str(text)):
-            return {"S": text}
-    raise ValueError(f"DynamoDB has no type for this Ion value: {str(value)[:100]}")
+def _pieces(content: io.BufferedReader, encoding: str) -> Iterator[bytes]:
+    """Return binary Ion as it is, and text in UTF-8."""
+    if content.peek(len(VERSION_MARKER)).startswith(VERSION_MARKER):
+        return iter(partial(content.read1, PIECE_BYTES), b"")
+    return (piece.encode(errors="surrogatepass") for piece in text_pieces(content, encoding))
 
 
-def _list_or_set(value: list[Any]) -> AttributeValue:
-    """Convert an Ion list to a set if it is annotated as one, and otherwise to a list. Raises ValueError."""
-    members = [_tagged(each) for each in value]
-    # Trizone's own parsers give an `AnnotatedList`. A list from amazon.ion has `ion_annotations` instead.
-    library_names = (each.text for each in getattr(value, "ion_annotations", ()))
-    names = value.annotations if isinstance(value, AnnotatedList) else library_names
-    for annotation in names:
-        if kind := _SETS.get(annotation or ""):
-            if any(kind[0] not in member for member in members):  # the members of an SS are S, and so on
-                raise ValueError(f"A list with the annotation {annotation} has a member of another type")
-            return {kind: [member[kind[0]] for member in members]}
-    return {"L": members}
+def _take_worker() -> _Worker:
+    with suppress(IndexError):
+        worker = _idle.pop()
+        if worker.process.poll() is None:
+            return worker
+        worker.close()
+    return _Worker()
+
+
+@atexit.register
+def _close_idle() -> None:
+    while _idle:
+        _idle.pop().close()

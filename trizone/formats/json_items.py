@@ -18,7 +18,6 @@ from trizone.formats.rows import (
     TOO_MANY_VALUES,
     FileRow,
     Findings,
-    NotUtf8Error,
     ReadOptions,
     TooManyValuesError,
     error_row,
@@ -32,7 +31,6 @@ from trizone.formats.sdk_values import (
     without_nested_nulls,
     without_nulls,
 )
-from trizone.formats.streams import is_decoded
 
 TAGGED_DIALECT: Final = "tagged-json"
 """The --format in which plain items have sets and binary values, as {"$SS": …} and {"$B": …}."""
@@ -48,8 +46,6 @@ def decoded(text: str, options: ReadOptions) -> Any:
     try:
         return orjson.loads(text)
     except orjson.JSONDecodeError as error:
-        if not is_decoded(text):
-            raise NotUtf8Error from None
         raise ValueError(f"Invalid JSON: {error.msg}") from None
 
 

@@ -30,32 +30,40 @@ SAMPLE_LINES: Final = 20
 
 _SCAN: Final = re.compile(r'\s*\{\s*("\w*Count"\s*:\s*\d+\s*,\s*)*"Items"\s*:\s*\[')
 """The start of a Scan response."""
-_SEVERAL: Final = re.compile(r"\}\s*(,|\{)")
+_SEVERAL: Final = re.compile(r"\}[\s\ufeff]*(,|\{)")
 """The boundary between two objects on one line."""
+_MARK: Final = "\ufeff"
+"""Joining files leaves their byte order marks at the starts of lines."""
 
 
 def json_rows(lines: Iterator[str], options: ReadOptions, findings: Findings) -> Rows:
-    """Yield the file's rows. Raises FileError."""
+    """Yield the file's rows. Raises FileError and EncodingError."""
     if not options.lenient:
-        yield from (None if line.isspace() else _strict_row(at, line, options) for at, line in enumerate(lines, 1))
+        for number, marked in enumerate(lines, 1):
+            line = marked.removeprefix(_MARK)
+            yield _strict_row(number, line, options) if line and not line.isspace() else None
         return
     items = JsonItems(options, findings)
     start, lines = peek_lines(lines, SAMPLE_LINES)
-    if options.dialect == LISTS_DIALECT or _is_document([line for line in start if not line.isspace()], items):
-        yield from _document_rows(JsonText(lines, options), items, "file")
+    filled = [line.removeprefix(_MARK) for line in start if line.removeprefix(_MARK).strip()]
+    if options.dialect == LISTS_DIALECT or _is_document(filled, items):
+        text = JsonText(lines, options)
+        yield from _document_rows(text, items, "file")
+        if text.encoding_error:
+            raise text.encoding_error
         return
-    for number, line in enumerate(_whole_lines(lines), 1):
-        if line is None:
+    for number, whole in enumerate(_whole_lines(lines), 1):
+        if whole is None:
             yield FileRow(number, error=TOO_LONG)
-        elif line.isspace():
-            yield None
+        elif (line := whole.removeprefix(_MARK)) and not line.isspace():
+            yield from _line_rows(number, line, items)
         else:
-            yield from _line_rows(number, line.removeprefix("\ufeff"), items)
+            yield None
 
 
 def _strict_row(line: int, text: str, options: ReadOptions) -> FileRow:
     try:
-        return row_of(line, decoded(text.removeprefix("\ufeff"), options), options)
+        return row_of(line, decoded(text, options), options)
     except ValueError as error:
         return error_row(line, error, malformed=not isinstance(error, TooManyValuesError))
 
@@ -142,6 +150,8 @@ def _document_rows(text: JsonText, items: JsonItems, unit: str) -> Rows:
             yield from walk.value(top=True)
         return
     except json.JSONDecodeError as error:
+        if text.encoding_error:  # that has cut the text off
+            return
         text.advance(error.pos)
         problem = f"Invalid JSON: {error.msg}"
     except TooLargeError as error:

@@ -9,6 +9,7 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
+from trizone.cluster.runtime.text_decoding import EncodingError
 from trizone.formats.json_size import has_too_many_values
 from trizone.formats.rows import RECORD_BYTES_MAX, TOO_MANY_VALUES, ReadOptions
 
@@ -38,11 +39,13 @@ class TooLargeError(Exception):
 class JsonText:
     """A cursor in JSON text that arrives in pieces. Commas count as whitespace.
 
-    The methods raise JSONDecodeError, whose position is relative to the cursor.
+    The methods raise JSONDecodeError, whose position is relative to the cursor. Invalid bytes end the text,
+    and `encoding_error` keeps their error, so that reading ahead loses none of the records before them.
     """
 
     def __init__(self, pieces: Iterator[str], options: ReadOptions, line: int = 1) -> None:
         self.line = line
+        self.encoding_error: EncodingError | None = None
         self._pieces = pieces
         self._text = self._line_break = ""  # the buffered text, and the line break that `_more` holds back
         self._options = options
@@ -141,9 +144,12 @@ class JsonText:
         """Read about `HEAD_LENGTH` more characters. A line break is held back until text follows it."""
         text = io.StringIO()
         missing = HEAD_LENGTH
-        while missing > 0 and (piece := next(self._pieces, "")):
-            missing -= text.write(self._line_break + piece.rstrip("\r\n"))
-            self._line_break = "\n" if piece.endswith(("\r", "\n")) else ""
+        try:
+            while missing > 0 and (piece := next(self._pieces, "")):
+                missing -= text.write(self._line_break + piece.rstrip("\r\n"))
+                self._line_break = "\n" if piece.endswith(("\r", "\n")) else ""
+        except EncodingError as error:
+            self.encoding_error = error
         return text.getvalue()
 
     def _inside(self, brackets: str) -> Iterator[None]:

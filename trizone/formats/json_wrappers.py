@@ -94,7 +94,7 @@ class JsonWalker:
         line = self.text.line
         text = self.text.value()
         try:
-            decoded(text, self.items.options)  # only to check its size and encoding
+            decoded(text, self.items.options)  # only to check its size
             return row_of(self.items, line, parse_exact(text))
         except ValueError as error:
             return error_row(line, error)

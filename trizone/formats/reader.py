@@ -6,9 +6,10 @@ from collections.abc import Callable, Iterator
 from importlib.util import find_spec
 from typing import IO
 
+from trizone.cluster.runtime.text_decoding import EncodingError
 from trizone.formats.csv_rows import csv_rows
 from trizone.formats.json_rows import PIECE_LENGTH, json_rows
-from trizone.formats.rows import FileError, Findings, ReadOptions, Rows, error_row
+from trizone.formats.rows import FileError, FileRow, Findings, OnWait, ReadOptions, Rows, error_row
 from trizone.formats.streams import Decompressor, text_lines
 
 type _Split = Callable[[io.BufferedReader, str, int], Iterator[str]]
@@ -21,17 +22,19 @@ def read_rows(
     *,
     content: Decompressor | None = None,
     split: _Split = text_lines,
+    on_wait: OnWait | None = None,
 ) -> Rows:
     """Yield the file's rows. Bad content gives rows with an error, never an exception.
 
     None is yielded for input without a row, such as a blank line. Warnings are added to `findings`.
     As in DynamoDB's ImportTable, a syntax error ends the file. With `options.lenient`, which `trizone table import`
     sets, reading continues. `bookmarks.py` passes the file's `content`, and its own way to `split` it into lines.
+    A caller on an event loop passes `on_wait`, because Ion is parsed by another process.
     """
     line = 0  # the last row's line, to locate an error that ends the file
     content = content or Decompressor(file, options.compression)
     try:
-        for row in _rows(file, content, options, findings or Findings(), split):
+        for row in _rows(file, content, options, findings or Findings(), split, on_wait):
             content.frames = 0  # the decompressor's limit on zstd frames applies to each row separately
             yield row
             if row is not None:
@@ -40,6 +43,10 @@ def read_rows(
                     return
             elif options.format != "ION":  # an empty line; Ion numbers its values instead
                 line += 1
+    except EncodingError as error:
+        remedy = "save the file as UTF-8" + (", or name its --encoding" if options.lenient else "")
+        problem = f"The line is not {error.encoding}, so the rest of the file is skipped; {remedy}"
+        yield FileRow(error.line, error=problem, malformed=True)
     except (FileError, csv.Error) as error:
         yield error_row(line + 1, error, malformed=True, text="{}; the rest of the file is skipped")
 
@@ -60,7 +67,14 @@ def missing_library(file_format: str | None) -> str | None:
     return None
 
 
-def _rows(file: IO[bytes], decompressor: Decompressor, options: ReadOptions, findings: Findings, split: _Split) -> Rows:
+def _rows(
+    file: IO[bytes],
+    decompressor: Decompressor,
+    options: ReadOptions,
+    findings: Findings,
+    split: _Split,
+    on_wait: OnWait | None,
+) -> Rows:
     """Return the rows from the format's own reader. Raises FileError."""
     if advice := missing_library(options.format):
         raise FileError(advice)
@@ -70,9 +84,9 @@ def _rows(file: IO[bytes], decompressor: Decompressor, options: ReadOptions, fin
         return workbook_rows(file, options, findings)
     content: io.BufferedReader = io.BufferedReader(decompressor)
     if options.format == "ION":
-        from trizone.formats.ion_rows import ion_rows  # the library is slow to import
+        from trizone.formats.ion_rows import ion_rows  # multiprocessing is slow to import
 
-        return ion_rows(content, options)
+        return ion_rows(content, options, on_wait)
     if options.format == "CSV":
         return csv_rows(split(content, options.encoding, 0), options, findings)
     # Lenient JSON may be one huge line, so it is read in pieces. 0 asks for whole lines.

@@ -26,13 +26,6 @@ class FileError(Exception):
     """The rest of a file cannot be read."""
 
 
-class NotUtf8Error(FileError, ValueError):
-    """The text is probably in another encoding. It ends one row if the reader can go on, and otherwise the file."""
-
-    def __init__(self) -> None:
-        super().__init__("The text is not valid UTF-8")
-
-
 class TooManyValuesError(ValueError):
     """A JSON record is too large for an item, though it may be well-formed."""
 
@@ -68,7 +61,7 @@ class ReadOptions(msgspec.Struct, frozen=True, kw_only=True):
         return VALUES_MAX * (2 if self.lenient else 1)
 
 
-class FileRow(msgspec.Struct):
+class FileRow(msgspec.Struct, omit_defaults=True):
     """An `item` that is not validated yet, or an `error`. `line` is its first line; in Ion, the value's number."""
 
     line: int
@@ -76,8 +69,6 @@ class FileRow(msgspec.Struct):
     error: str = ""
     malformed: bool = False
     """The error is one of syntax."""
-    not_utf8: bool = False
-    """The error is one of encoding."""
     deleted: bool = False
     """`item` is the key of an item to delete."""
     replaces: bool = False
@@ -114,11 +105,13 @@ class Findings(msgspec.Struct):
 
 type Rows = Iterator[FileRow | None]
 """A file's rows. Readers yield None for skipped input, such as a blank line, so that no `next` call takes long."""
+type OnWait = Callable[[int], None]
+"""Gets a file descriptor, just before a reader yields None. The next `next` call blocks until that is readable."""
 
 
 def error_row(line: int, error: Exception, *, malformed: bool = False, text: str = "{}") -> FileRow:
     """Return the row that reports an exception. Its message takes the place of the braces in `text`."""
-    return FileRow(line, error=text.format(error), malformed=malformed, not_utf8=isinstance(error, NotUtf8Error))
+    return FileRow(line, error=text.format(error), malformed=malformed)
 
 
 def row_of(

@@ -1,13 +1,12 @@
 """Identifies an import file by its first bytes, if its name shows no format or its first row cannot be read. Pure."""
 
-import codecs
 import re
 from typing import Final, NamedTuple
 
+from trizone.cluster.runtime.text_decoding import searchable
 from trizone.formats.rows import Format
 
 START_BYTES: Final = 4_096
-_UTF16_BOMS: Final = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 
 
 class FileSignature(NamedTuple):
@@ -60,13 +59,12 @@ SIGNATURES: Final = (
 
 def is_text(start: bytes) -> bool:
     """Return whether these first bytes are text or an importable format, rather than an archive or compressed data."""
-    has_lines = re.search(rb"[\r\n]", start) and not re.search(rb"[\0-\x08]", start)
-    return bool(has_lines or start.startswith(_UTF16_BOMS) or signature_of(start).format)
+    text = searchable(start)
+    has_lines = re.search(rb"[\r\n]", text) and not re.search(rb"[\0-\x08]", text)
+    return bool(has_lines or signature_of(start).format)
 
 
 def signature_of(start: bytes) -> FileSignature:
     """Return the first signature that matches these bytes, or else one with neither a format nor a cause."""
-    if start.startswith(_UTF16_BOMS):
-        start = start.decode("utf-16", "ignore").encode()
-    start = start.removeprefix(codecs.BOM_UTF8)
+    start = searchable(start)
     return next((each for each in SIGNATURES if re.match(each.pattern, start, re.DOTALL)), FileSignature(b""))

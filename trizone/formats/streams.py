@@ -1,6 +1,5 @@
 """Decompresses and decodes input files as they are read."""
 
-import codecs
 import io
 from collections.abc import Callable, Iterator
 from itertools import chain, islice
@@ -8,6 +7,7 @@ from typing import IO, Any
 
 from isal import igzip, isal_zlib
 
+from trizone.cluster.runtime.text_decoding import EncodingError, decoded_pieces, split_lines
 from trizone.formats.rows import RECORD_BYTES_MAX, RECORD_TOO_LARGE, Compression, FileError
 
 FRAMES_MAX = 20_000
@@ -108,44 +108,32 @@ def checking_steps(file: IO[bytes], compression: Compression) -> Iterator[None]:
         raise FileError(f"The file is not valid {compression}: it is empty")
 
 
-def text_of(content: io.BufferedReader, encoding: str = "") -> io.TextIOWrapper:
-    """Return the content as a text stream. Raises FileError, and reading it may raise UnicodeError.
-
-    A byte order mark overrides `encoding`. Invalid bytes become surrogates, so that they spoil only their own row.
-    """
-    start = content.peek(4)
-    if (compression := compression_of(start)) != "NONE":
+def text_pieces(content: io.BufferedReader, encoding: str = "") -> Iterator[str]:
+    """Return the content's text. Raises FileError, and reading it may raise EncodingError."""
+    if (compression := compression_of(content.peek(4))) != "NONE":
         raise FileError(f"The file is compressed with {compression}")
-    if start.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        encoding = "utf-32" if start.startswith(codecs.BOM_UTF32_LE) else "utf-16"
-    elif start.startswith(codecs.BOM_UTF8) or not encoding:
-        encoding = "utf-8-sig"
-    return io.TextIOWrapper(content, encoding, errors="surrogateescape", newline="")
+    return decoded_pieces(content, encoding)
 
 
 def text_lines(content: io.BufferedReader, encoding: str = "", cut_at: int = 0) -> Iterator[str]:
-    """Yield the lines of `text_of` with their endings, which may be LF, CRLF or CR. Raises FileError.
+    """Yield the lines with their endings, which may be LF, CRLF or CR. Raises FileError and EncodingError.
 
     A line longer than `cut_at` comes in pieces. If `cut_at` is 0, a line over `RECORD_BYTES_MAX` is an error.
     """
-    text = text_of(content, encoding)
-    try:
-        while line := text.readline(cut_at or RECORD_BYTES_MAX + 1):
-            if len(line) > RECORD_BYTES_MAX and not cut_at:
-                raise FileError(RECORD_TOO_LARGE)
-            yield line
-    except UnicodeError as error:
-        raise FileError(f"The file is not valid {text.encoding}") from error
+    for line in split_lines(text_pieces(content, encoding), cut_at or RECORD_BYTES_MAX + 1):
+        if len(line) > RECORD_BYTES_MAX and not cut_at:
+            raise FileError(RECORD_TOO_LARGE)
+        yield line
 
 
 def peek_lines(lines: Iterator[str], count: int) -> tuple[list[str], Iterator[str]]:
     """Return the first `count` lines (fewer if they are long), and an iterator over all lines, including those.
 
-    A FileError in the first lines is postponed: the iterator raises it after the lines that precede it.
+    An error in the first lines is postponed: the iterator raises it after the lines that precede it.
     """
     start: list[str] = []
 
-    def replay(error: FileError) -> Iterator[str]:
+    def replay(error: Exception) -> Iterator[str]:
         yield from start
         raise error
 
@@ -156,12 +144,6 @@ def peek_lines(lines: Iterator[str], count: int) -> tuple[list[str], Iterator[st
             length += len(line)
             if length > RECORD_BYTES_MAX:
                 break
-    except FileError as error:
+    except (FileError, EncodingError) as error:
         return start, replay(error)
     return start, chain(start, lines)
-
-
-def is_decoded(text: str) -> bool:
-    """Return whether text from `text_lines` had no invalid bytes."""
-    # Invalid bytes were decoded as surrogates, which encoding replaces with "?".
-    return text.isascii() or text.encode(errors="replace").decode() == text

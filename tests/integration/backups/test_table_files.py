@@ -323,3 +323,21 @@ def test_an_import_stops_if_its_table_is_created_again(client, table, tmp_path, 
     code, output = table("import", tmp_path, "--name", name, "--key", "pk")
     assert (code, "created again" in output) == (1, True)
     assert len(items(client, name)) <= 4
+
+
+def test_the_header_of_a_joined_file_is_no_item(client, table, tmp_path, name):
+    (tmp_path / "joined.csv").write_bytes(b"\xef\xbb\xbfid,town\r\na,Bonn\r\n\xef\xbb\xbfid,town\r\nb,Ulm\r\n")
+    code, output = table("import", tmp_path / "joined.csv", "--key", "id", "--name", name)
+    assert (code, "joined.csv:3: The row repeats the header" in output) == (1, True)
+    assert {item["id"]["S"] for item in client.scan(TableName=name, ConsistentRead=True)["Items"]} == {"a", "b"}
+
+
+def test_the_summary_shows_how_each_file_reads_in_a_named_encoding(table, tmp_path, name):
+    (tmp_path / "new.csv").write_text("id,town\na,Bonn\nb,Köln\nc,Fürth\n", "utf-8")
+    (tmp_path / "old.csv").write_text("id,town\nd,Münster\n", "cp1252")
+    code, output = table("import", tmp_path, "--key", "id", "--name", name)
+    assert (code, "old.csv:2: The line is not UTF-8" in output, "cp1252" in output) == (1, True, False)
+    code, output = table("import", tmp_path, "--append", "--name", name, "--encoding", "cp1252")
+    assert code == 0
+    assert f"{tmp_path}/new.csv:3 was read as 'KÃ¶ln'.\n{tmp_path}/old.csv:2 was read as 'Münster'.\n" in output
+    assert "UTF-8 files need no --encoding" in output

@@ -63,8 +63,8 @@ def test_certificates(tmp_path):
 
 
 @pytest.mark.parametrize("line", [b"name = router\n", b'name = "Z\xfcrich"\n', b'name = "open', b"seeds = [\n"])
-def test_a_syntax_error_in_settings_names_its_line(line):
-    with pytest.raises(SettingsError, match="line 3"):
+def test_a_syntax_error_in_settings_names_its_place(line):
+    with pytest.raises(SettingsError, match=r"line 3|at end of document"):
         parse_settings(RouterSettings, b'cluster_id = "c"\r\n\r\n' + line, "router.toml")
 
 

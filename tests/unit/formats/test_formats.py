@@ -2,7 +2,6 @@
 
 import csv
 import gzip
-import io
 import json
 import sys
 from compression import zstd
@@ -17,7 +16,6 @@ from tests.unit.formats.samples import ITEM, JSON, LINE, read
 from trizone.dynamo.values import canonical_item, dump
 from trizone.formats.export_lines import ItemChange, export_lines
 from trizone.formats.manifests import Export, manifests
-from trizone.formats.reader import read_rows
 from trizone.formats.rows import RECORD_BYTES_MAX, ReadOptions
 from trizone.router.transfers.object_rows import ObjectRows
 
@@ -38,7 +36,7 @@ def test_csv_as_spreadsheets_save_it(data):
 
 
 def test_bad_csv_rows_have_their_lines_and_spoil_no_others():
-    rows = read(b'id,city\n0,"a\nb"\n2\n3,a,b\n4,\xfc\n5,"open\n1,Z\xc3\xbcrich\n6,\n', "CSV", lenient=True)
+    rows = read(b'id,city\n0,"a\nb"\n2\n3,a,b\n4,,x\n5,"open\n1,Z\xc3\xbcrich\n6,\n', "CSV", lenient=True)
     assert [line for line, row in rows.items() if isinstance(row, str)] == [4, 5, 6, 7]
     assert (rows[2]["city"], rows[8], rows[9]) == ({"S": "a\nb"}, ITEM, {"id": {"S": "6"}})
 
@@ -130,27 +128,12 @@ async def test_a_large_object_is_read_in_ranges():
     assert rows == [(n, str(n)) for n in range(3, 50)]
 
 
-@pytest.mark.parametrize(
-    ("kind", "text"),
-    [
-        ("CSV", "größe\n1"),
-        ("CSV", "id\ngröße"),
-        ("ION", "{Item:{id:'größe'}}"),
-        ("DYNAMODB_JSON", '{"id": "größe"}'),
-        ("DYNAMODB_JSON", '[{"id": "größe"}]'),
-    ],
-)
-def test_a_row_says_that_its_error_is_one_of_encoding(kind, text):
-    (row,) = filter(None, read_rows(io.BytesIO(text.encode("cp1252")), ReadOptions(format=kind, lenient=True)))
-    assert row.not_utf8
-
-
 @pytest.mark.parametrize("member", ["'größe':1", "a:'größe'::[1]", 'a:"größe"'])
 def test_ion_in_another_encoding_needs_its_name(member):
     text = f"{{Item:{{id:1}}}}\n{{Item:{{{member}}}}}"
     assert read(text.encode("cp1252"), "ION") == {
         1: {"id": {"N": "1"}},
-        2: "The text is not valid UTF-8; the rest of the file is skipped",
+        2: "The line is not UTF-8, so the rest of the file is skipped; save the file as UTF-8",
     }
     assert read(text.encode("cp1252"), "ION", encoding="cp1252") == read(text, "ION")
     assert read(text.encode("utf-16"), "ION") == read(text, "ION")
@@ -160,10 +143,10 @@ def test_ion_in_another_encoding_needs_its_name(member):
     "form", ['"\\"é%s"', "'\\'%s'", "'''a'\n%s'''", "{{ //99%s }}", '{{"%s"}}', "a%s", "/*'%s*/''", '//"%s\n1']
 )
 def test_ion_refuses_a_huge_integer_but_no_other_run_of_digits(form):
-    digits = "9" * 20_000
+    digits = "9" * 5_000
     rows = read(f"{{Item:{{a:{form % digits}}}}} {{Item:{{a:{digits}}}}}", "ION")
     assert list(rows[1]) == ["a"]
-    assert rows[2].startswith("A number has more than 1,000 digits")
+    assert "too large for an item" in rows[2]
 
 
 def test_binary_ion_reads_like_text_and_reports_a_damaged_name():

@@ -249,8 +249,7 @@ def test_a_sheet_that_may_explain_the_columns_needs_a_choice(top, title):
         ('id,v\n="01",x\n', "by a spreadsheet"),
         (",id\n0,a\n", "name or remove the column"),
         ('id,v\na,"b" c\n', "double each quote"),
-        ("id,v\n".encode("utf-16-le"), "--encoding utf-16-le"),
-        ("id,v\n".encode("utf-16-be"), "--encoding utf-16-be"),
+        ("id,v\n".encode("utf-16-le"), r"i\\x00d\\x00"),
     ],
 )
 def test_the_advice_fits_the_cause(data, advice):

@@ -60,7 +60,7 @@ def read_prices(path: Path | None) -> Prices:
             document = document_of(content)
         if not document:
             raise DesignError("It has no prices; write lines such as million_writes = 0.625.")
-        with located(content):
+        with located():
             return prices_of(document.get("prices", {} if "tables" in document else document))
     except OSError as error:
         raise CommandError(f"{path} cannot be read: {error.strerror}.") from None

@@ -35,7 +35,7 @@ def check(path: Path, load_s: int, *, strict: bool, as_json: bool) -> int:
         if load_s:
             print(f"Running the load for {load_s} s, and again if this machine cannot keep the pace.", file=sys.stderr)
             try:
-                with located(content):  # adds the file's line number to a DesignError
+                with located():
                     report = run_load(prediction, report, load_s)
             except DesignError:  # the load test could not run, but the check's own results are still valid
                 print_report(report, strict=strict, as_json=as_json)

@@ -14,6 +14,7 @@ from trizone.api.bulk_put import put_of
 from trizone.api.stacks.model import Definition, PropertyError
 from trizone.api.stacks.table_definition import define_global_table, define_table, ttl_attribute
 from trizone.api.stacks.table_requests import create_request
+from trizone.cluster.runtime.text_decoding import searchable
 from trizone.data_tools.design.drafts.draft import ITEMS_MAX, TableSource
 from trizone.data_tools.loading.options import ImportOptions
 from trizone.data_tools.loading.reading import file_rows
@@ -87,7 +88,7 @@ class FileSource:
             return False
         if self._path.stat().st_size > SOURCE_BYTES_MAX or not self._path.is_file():
             raise CommandError(f"{self._path} must be a regular file of at most {SOURCE_BYTES_MAX >> 20} MB.")
-        content = self._content = self._path.read_bytes().replace(b"\0", b"")  # so that the patterns match UTF-16
+        content = self._content = searchable(self._path.read_bytes())
         return b'"DataModel"' in content or bool(_DEFINITION.search(content) and not _TEMPLATE.search(content))
 
     def _from_model(self) -> list[TableSource]:

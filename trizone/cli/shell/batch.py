@@ -1,12 +1,12 @@
 """Runs statements from -e or from standard input, and stops at the first error."""
 
-import codecs
 import io
 import sys
 from collections.abc import Iterable, Iterator, Sequence
 
 from trizone.cli.shell.script import STATEMENT_LENGTH_MAX, entries
 from trizone.cli.shell.shell import Shell
+from trizone.cluster.runtime.text_decoding import EncodingError, decoded_pieces, split_lines
 from trizone.errors import ClientError, CommandError
 
 
@@ -38,20 +38,11 @@ def _run(shell: Shell, pieces: Iterable[str], *, names_lines: bool) -> None:
 
 
 def _lines(source: io.BufferedReader) -> Iterator[str]:
-    """Yield the text by lines, and a long line in parts. It is UTF-8, or UTF-16 with a byte order mark."""
-    is_wide = source.peek(2).startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    encoding = "UTF-16" if is_wide else "UTF-8"
-    # The wrapper decodes ahead. Escaping puts an error off until its own line, so the statements before it still run.
-    text = io.TextIOWrapper(source, encoding, errors="surrogateescape", newline="")
-    number = 1
+    """Yield the text by lines, and a long line in parts. The lines before invalid bytes come before their error."""
     try:
-        while line := text.readline(STATEMENT_LENGTH_MAX):
-            line.encode()  # fails on an escaped byte
+        for line in split_lines(decoded_pieces(source), STATEMENT_LENGTH_MAX):
             yield line.replace("\r\n", "\n")
-            number += line.count("\n")
-    except UnicodeError:
-        raise CommandError(f"Line {number} is not {encoding}; save the file as UTF-8.", code=1) from None
+    except EncodingError as error:
+        raise CommandError(f"Line {error.line} is not {error.encoding}; save the file as UTF-8.", code=1) from None
     except OSError as error:
         raise CommandError(f"The input cannot be read: {error.strerror}.", code=1) from None
-    finally:
-        text.detach()

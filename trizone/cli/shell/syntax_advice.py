@@ -1,17 +1,24 @@
 """Names the usual mistakes in a statement, where DynamoDB's message says little. Pure."""
 
 import re
+from typing import Final
 
 from trizone.api.partiql.words import RESERVED
 from trizone.cli.shell.script import without_text
-from trizone.cluster.runtime.text_files import pasted_advice
+
+_PASTED: Final = {
+    ("```",): "remove the Markdown fence",
+    ("\u00a0", "\u202f"): "replace the no-break space there with a plain one",
+    ("\u201c", "\u201d", "\u2018", "\u2019"): "replace the curly quotes with straight ones",
+}
 
 
 def syntax_advice(statement: str) -> str:
     """Return a sentence on the likely mistake, or "" if none is found."""
     words = without_text(statement)
-    if advice := pasted_advice(statement if statement.startswith("```") else words):
-        return f"To correct it, {advice}."
+    for signs, advice in _PASTED.items():
+        if statement.startswith(signs) or any(sign in words for sign in signs):
+            return f"To correct it, {advice}."
     if stray := re.search(r"[^ -~\t\r\n]|[#\\]", words):
         return f"The character {stray[0]!r} may stand only inside quotes."
     if re.search(r"\blimit\s+[0-9]+\s*$", words, re.IGNORECASE):

@@ -1,4 +1,4 @@
-"""Reads and decodes files that people edit, on any operating system, and words the errors in them."""
+"""Reads and decodes files that people edit, on any operating system."""
 
 import re
 import tomllib
@@ -24,11 +24,6 @@ _TOML_TEXT: Final = re.compile(
 
 Removing the matches reduces `a."b".c = 1` to `..=`, so that a key with many parts shows as a long run of dots.
 """
-_PASTED: Final = {
-    ("```",): "remove the Markdown fence",
-    ("\u00a0", "\u202f"): "replace the no-break space there with a plain one",
-    ("\u201c", "\u201d", "\u2018", "\u2019"): "replace the curly quotes with straight ones",
-}
 
 
 def parse_toml(content: bytes, parse_float: Callable[[str], Any] = float) -> dict[str, Any]:
@@ -39,21 +34,6 @@ def parse_toml(content: bytes, parse_float: Callable[[str], Any] = float) -> dic
     try:
         return tomllib.loads(text, parse_float=parse_float)
     except tomllib.TOMLDecodeError as error:
-        last_line = text.rstrip("\n").count("\n") + 1
-        message = str(error).replace("at end of document", f"at the end of line {last_line}")
-        raise TextError(message + _pasted(text, message)) from None
+        raise TextError(str(error)) from None
     except ValueError, ArithmeticError, RecursionError:
         raise TextError("a number is too long, or a value is nested too deeply") from None
-
-
-def pasted_advice(text: str) -> str:
-    """Return advice if the text has a typical leftover of copy and paste anywhere, and otherwise ""."""
-    return next((advice for signs, advice in _PASTED.items() if any(sign in text for sign in signs)), "")
-
-
-def _pasted(text: str, message: str) -> str:
-    """Return advice if the parser's message points at a typical leftover of copy and paste, and otherwise ""."""
-    if not (place := re.search(r"\(at line ([0-9]+), column ([0-9]+)\)$", message)):
-        return ""
-    rest = text.split("\n")[int(place[1]) - 1][int(place[2]) - 1 :]
-    return next((f"; {advice}" for start, advice in _PASTED.items() if rest.startswith(start)), "")

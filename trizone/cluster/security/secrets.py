@@ -82,8 +82,8 @@ def read_keyring(path: str | Path) -> Keyring:
             mode, lines = os.fstat(file.fileno()).st_mode, decode_text(file.read()).splitlines()
     except OSError as error:
         raise SecretError(f"The key file {path} cannot be read: {error.strerror}.") from None
-    except TextError:
-        raise SecretError(f"{path} is not a key file of Trizone.") from None
+    except TextError as error:
+        raise SecretError(f"{path} is not a key file of Trizone: {error}.") from None
     check_private(path, mode)
     keys = [_key(line, path) for line in lines if line.strip() and not line.startswith("#")]
     if not keys:

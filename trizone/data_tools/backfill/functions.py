@@ -44,7 +44,7 @@ class FunctionTransform:
         except OSError as error:
             raise CommandError(f"{file} cannot be read: {error.strerror}.") from None
         except TextError as error:
-            raise CommandError(f"{file} cannot be read: {error}; save it as UTF-8.") from None
+            raise CommandError(f"{file} cannot be read: {error}.") from None
         module = sys.modules[_MODULE] = ModuleType(_MODULE)
         module.__file__ = str(self._path)
         sys.path.append(str(self._path.parent))  # last, so that a file there cannot replace a module that we import

@@ -94,7 +94,7 @@ def add_import_flags(load: argparse.ArgumentParser) -> None:
         "--encoding",
         type=_encoding,
         default="",
-        help="read the files in this encoding, such as cp1252 (default: UTF-8)",
+        help="read files without a byte order mark in this encoding, such as cp1252 or shift_jis (default: UTF-8)",
     )
 
 

@@ -33,9 +33,10 @@ from trizone.formats.sheets.columns import columns_for
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.local.extras import needs_extra
 from trizone.toolkit.terminal.progress import NO_STATUS, ProgressCallback, ProgressEvent
-from trizone.toolkit.terminal.text import counted
+from trizone.toolkit.terminal.text import counted, printable
 
 MESSAGE_LENGTH_MAX: Final = 1_000
+SAMPLE_LENGTH: Final = 60
 
 
 def import_path(
@@ -194,6 +195,7 @@ class _Import:
             findings = Findings()
             count = 0
             home = self._survey.homes.get(path, "")
+            needs_sample = bool(self._options.encoding) and kind != "XLSX"
             for count, row in enumerate(self._rows(path, kind, findings), 1):
                 if count == 1 and (row.error or kind == "CSV"):
                     cause = content_of(path).cause  # what the file is, if it has a format that cannot be imported
@@ -211,6 +213,10 @@ class _Import:
                 if write := self._write(path, row, route):
                     if row.time:
                         self._check_time(row, route, findings)
+                    if needs_sample and (sample := _first_non_ascii(row.item)):
+                        needs_sample = False
+                        sentence = self._reporter.with_archive_path(f"{path}:{row.line} was read as {sample!r}.")
+                        self._counts[self._name_for(route)].samples.append(printable(sentence))
                     yield write
             self._done_bytes += path.stat().st_size
             self._report(path, count, findings, home)
@@ -264,8 +270,7 @@ class _Import:
         self._has_bad_rows = True
         if name:
             self._counts[name].bad_rows += 1
-        advice = " (name its --encoding, such as cp1252)" if row.not_utf8 else ""
-        self._reporter.warn_incomplete(f"{path}:{row.line}: {row.error[:MESSAGE_LENGTH_MAX]}{advice}")
+        self._reporter.warn_incomplete(f"{path}:{row.line}: {row.error[:MESSAGE_LENGTH_MAX]}")
 
     def _report(self, path: Path, count: int, findings: Findings, home: str) -> None:
         """Report the findings in a file of `count` rows."""
@@ -281,6 +286,19 @@ class _Import:
             self._reporter.warn_incomplete(f"{path}: it has {counted(count, 'row')}, and its manifest says {expected}")
         elif not count and not findings.definitions and path not in self._source.counts:
             self._reporter.warn(f"{path}: the file is empty: it has no rows")
+
+
+def _first_non_ascii(value: object) -> str:
+    """Return the first name or string in a value that is not ASCII, or "". A long one is cut around that character."""
+    if isinstance(value, str):
+        if value.isascii():
+            return ""
+        start = max(0, next(at for at, each in enumerate(value) if not each.isascii()) - SAMPLE_LENGTH // 2)
+        return value[start : start + SAMPLE_LENGTH]
+    if isinstance(value, dict):
+        value = list(chain.from_iterable(value.items()))
+    members = value if isinstance(value, list) else []
+    return next(filter(None, map(_first_non_ascii, members)), "")
 
 
 def _advice(item: object, keys: tuple[str, ...]) -> str:

@@ -1,6 +1,6 @@
 """The options and the results of an import."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
@@ -54,16 +54,21 @@ class ImportedTable:
     rows: int = 0
     bad_rows: int = 0
     deletes: int = 0
+    samples: list[str] = field(default_factory=list)
+    """Under --encoding, a sentence for each file with its first text that is not ASCII, to show a wrong choice."""
 
     def summary(self) -> str:
-        """Return a sentence for the user."""
+        """Return a sentence for the user, followed by the samples."""
         if not self.files:
             return f"Created the table {self.name}." if self.created else f"The table {self.name} exists."
         deletes = f", of which {self.deletes} deleted an item" if self.deletes else ""
         skipped = f"; skipped {counted(self.bad_rows, 'bad row')}" if self.bad_rows else ""
         rows = counted(self.rows, "row")
         files = counted(self.files, "file")
-        return f"Imported {rows} from {files} into {self.name}{deletes}{skipped}."
+        lines = [f"Imported {rows} from {files} into {self.name}{deletes}{skipped}.", *self.samples]
+        if self.samples:
+            lines.append("If a text is garbled, import its file again by itself: UTF-8 files need no --encoding.")
+        return "\n".join(lines)
 
 
 @dataclass(frozen=True)

@@ -17,6 +17,7 @@ from typing import Any, Final
 import msgspec
 
 from trizone.cluster.runtime.file_kinds import is_dir, is_file
+from trizone.cluster.runtime.text_decoding import searchable
 from trizone.cluster.runtime.text_files import decode_text
 from trizone.cluster.system.files import sync_directory
 from trizone.data_tools.loading.archives import ARCHIVE
@@ -274,7 +275,7 @@ def _defines_tables(path: Path) -> bool:
     if ARCHIVE.fullmatch(path.name):
         return True
     with path.open("rb") as file:
-        head = file.read(HEAD_BYTES).replace(b"\0", b"")  # for UTF-16
+        head = searchable(file.read(HEAD_BYTES))
     return any(word in head for word in (b'"KeySchema"', b'"AttributeDefinitions"', b'"DataModel"'))
 
 

@@ -15,6 +15,7 @@ from typing import Final
 import msgspec
 
 from trizone.cluster.runtime.file_kinds import is_dir, is_file
+from trizone.cluster.runtime.text_decoding import searchable
 from trizone.cluster.runtime.text_files import FILE_BYTES_MAX, TextError, decode_text, read_limited
 from trizone.data_tools.loading.archives import ARCHIVE
 from trizone.data_tools.loading.options import DIALECTS, ImportReporter
@@ -210,7 +211,7 @@ def _add_files(source: Source, files: list[Path], format_of: Callable[[Path], Fo
 
 def _is_pipeline_manifest(path: Path) -> bool:
     is_small = path.name == PIPELINE_MANIFEST and is_file(path) and path.stat().st_size < 16 << 20
-    return is_small and b'"DynamoDB-export"' in path.read_bytes()
+    return is_small and b'"DynamoDB-export"' in searchable(path.read_bytes())
 
 
 def _add_pipeline_export(source: Source, manifests: list[Path], files: list[Path]) -> None:
@@ -236,9 +237,9 @@ def _schema_in(*folders: Path) -> Path | None:
 
 
 def _is_schema(path: Path, name: str) -> bool:
-    """Return whether the file has this name and looks like a schema, in UTF-8 or UTF-16."""
+    """Return whether the file has this name and looks like a schema."""
     is_small = path.name == name and is_file(path) and path.stat().st_size < 1 << 20
-    return is_small and b"KeySchema" in path.read_bytes().replace(b"\0", b"")
+    return is_small and b"KeySchema" in searchable(path.read_bytes())
 
 
 def _exports(

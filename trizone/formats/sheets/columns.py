@@ -18,6 +18,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from trizone.cluster.runtime.text_decoding import EncodingError
 from trizone.dynamo.table import ScalarType
 from trizone.dynamo.values import AttributeValue, Item
 from trizone.formats.json_size import has_too_many_values
@@ -28,13 +29,11 @@ from trizone.formats.rows import (
     FileError,
     FileRow,
     Findings,
-    NotUtf8Error,
     ReadOptions,
     Rows,
 )
 from trizone.formats.sheets.console_cells import AWS_CONSOLE, nested_value, typed_cell, unguarded
 from trizone.formats.sheets.local_numbers import NumberColumn, readings
-from trizone.formats.streams import is_decoded
 from trizone.formats.typed_csv import Column, parse_cell, parse_heading, unescaped
 
 HEADER_LINES_MAX: Final = 20
@@ -89,11 +88,7 @@ def columns_for(name: str, columns: Collection[str], named: Collection[str] = ()
 
 def no_header_message(keys: Iterable[str], first: str) -> str:
     """Return the error message for a file in which no line names the keys. `first` is its first line."""
-    advice = ""
-    if "\0" in first:
-        byte_order = "be" if first[0] == "\0" else "le"
-        advice = f" (if it is UTF-16, add --encoding utf-16-{byte_order})"
-    return f"No header names the key columns ({', '.join(keys)}); the first line is {first[:200]!r}{advice}"
+    return f"No header names the key columns ({', '.join(keys)}); the first line is {first[:200]!r}"
 
 
 def sheet_rows(records: Iterator[Record], options: ReadOptions, findings: Findings) -> Rows:
@@ -128,8 +123,6 @@ class _Header:
         names = [name.strip() for name in names] if options.lenient else names
         if len(names) > VALUES_MAX:
             raise FileError(TOO_MANY_VALUES)
-        if not is_decoded("".join(names)):
-            raise NotUtf8Error
         if repeated := [name for name, count in Counter(names).items() if name and count > 1]:
             raise FileError(f"The header has the column {repeated[0][:200]!r} twice")
         missing = set(options.keys) - set(names)
@@ -201,7 +194,7 @@ class _LenientHeader(_Header):
                     length += sum(map(len, record[1])) + len(record[1])
                 if length > SAMPLE_LENGTH or len(start) >= SAMPLE_ROWS:
                     break
-        except FileError:
+        except FileError, EncodingError:
             yield from start
             raise
         yield from chain(start, records)

@@ -3,7 +3,6 @@
 The resulting dicts and lists know the place (file and line) of each member, so that errors can point to it.
 """
 
-import codecs
 import json
 import math
 import re
@@ -11,6 +10,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
+from trizone.cluster.runtime.text_decoding import EncodingError, decode_text
 from trizone.formats.templates.errors import TemplateError, TemplateLimitError, TemplatePath
 
 type FileLine = tuple[str, int]
@@ -128,29 +128,21 @@ def parse(body: str | bytes, file: str = "", *, old_booleans: bool = True) -> Te
 
 
 def decoded(body: str | bytes, file: str) -> str:
-    """Return a file's text, without a byte order mark and with plain line ends."""
+    """Return a file's text, without a byte order mark and with plain line ends. Raises TemplateError."""
     too_large = TemplateLimitError(TOO_LARGE, file=file)
     if len(body) > 2 * MAX_BYTES + 2:  # even for UTF-16 with a byte order mark
         raise too_large
     try:
-        text = body if isinstance(body, str) else body.decode(_encoding(body))
+        text = body if isinstance(body, str) else decode_text(body)
         if len(text.encode()) > MAX_BYTES:
             raise too_large
+    except EncodingError as error:
+        raise TemplateError(
+            f"The line is not {error.encoding}; save the file as UTF-8.", file=file, line=error.line
+        ) from None
     except UnicodeError:
-        raise TemplateError("The template is not text in UTF-8 or UTF-16; save it as UTF-8.", file=file) from None
+        raise TemplateError("The template has half of a surrogate pair, which is no character.", file=file) from None
     return text.removeprefix("\ufeff").replace("\r\n", "\n").replace("\r", "\n")
-
-
-def _encoding(body: bytes) -> str:
-    if body.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        return "utf-16"
-    if 0 in body[:2]:  # UTF-16 without a byte order mark: an ASCII character has one zero byte
-        return "utf-16-le" if body[0] else "utf-16-be"
-    try:
-        body.decode()
-    except UnicodeDecodeError:
-        return "cp1252"  # what older Windows editors call ANSI
-    return "utf-8"
 
 
 class _Anchored(NamedTuple):

@@ -81,7 +81,7 @@ def lay_out(file: ServersFile, former: ServerLayout) -> ServerLayout:
     used = {each.host for each in processes}
     for server in file.servers:
         if server.host not in used:
-            raise file.server_mistake(f"{server.host} has no process to run", server.zone, server.index)
+            raise file.mistake(f"{server.host} has no process to run", "zones", server.zone)
     seeds = {each.zone: each for each in reversed(processes) if each.role == STORAGE_NODE}
     seeds |= {each.zone: each for each in former.seeds if each in processes}
     return ServerLayout(tuple(sorted(processes)), tuple(sorted(seeds.values())), file.settings.get("archive", ""))
@@ -92,7 +92,7 @@ def _workers(file: ServersFile, server: ListedServer, former: list[PlacedProcess
     numbers = {each.data: each.number for each in former if each.role == STORAGE_NODE}
     if numbers and former[0].zone != server.zone:
         problem = f"{server.host} holds data of {former[0].zone}. Decommission and remove it before it changes its zone"
-        raise file.server_mistake(problem, server.zone, server.index)
+        raise file.mistake(problem, "zones", server.zone)
     free = (number for number in count(1) if number not in numbers.values())
     for folder in server.folders:
         yield PlacedProcess(server.zone, server.host, STORAGE_NODE, numbers.get(folder) or next(free), folder)
@@ -113,5 +113,5 @@ def _auto_admins(file: ServersFile, former: list[PlacedProcess]) -> list[PlacedP
     moved = [each for each in chosen if former and each.host not in former_hosts]
     if len(moved) > 1:
         problem = "two auto-admins would move at once. Change one zone, install it, and wait for a healthy status"
-        raise file.server_mistake(problem, moved[1].zone, moved[1].index)
+        raise file.mistake(problem, "zones", moved[1].zone)
     return [PlacedProcess(each.zone, each.host, AUTO_ADMIN, 1, f"{STATE_FOLDER}/{AUTO_ADMIN}") for each in chosen]

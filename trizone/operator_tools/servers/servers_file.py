@@ -13,8 +13,7 @@ import msgspec
 from msgspec import Meta
 
 from trizone.cluster.configuration import problem_text
-from trizone.cluster.runtime.text_files import TextError, closest, decode_text, parse_toml, suggestion
-from trizone.cluster.runtime.toml_lines import line_of_entry, line_of_key
+from trizone.cluster.runtime.text_files import TextError, closest, parse_toml, suggestion
 from trizone.cluster.security.access import DOMAIN
 from trizone.errors import CommandError
 
@@ -83,12 +82,12 @@ def is_address(host: str) -> bool:
 
 
 class ServersFile:
-    """The checked content of the file. All mistakes raise CommandError, with their line."""
+    """The checked content of the file. All mistakes raise CommandError, with their key."""
 
     def __init__(self, name: str, content: bytes) -> None:
         self.name = name
         try:
-            self._text, document = decode_text(content), parse_toml(content)
+            document = parse_toml(content)
         except TextError as error:
             raise CommandError(f"{name} is not a TOML file: {str(error).rstrip('.')}.") from None
         top = self._section(document, _TopSection)
@@ -103,11 +102,8 @@ class ServersFile:
 
     def mistake(self, problem: str, *path: str) -> CommandError:
         """Return the error for a problem with the key at `path`."""
-        return self._at(line_of_key(self._text, path), problem)
-
-    def server_mistake(self, problem: str, zone: str, index: int) -> CommandError:
-        """Return the error for a problem with an entry of a zone's list."""
-        return self._at(self._line_of_server(zone, index), problem)
+        key = ".".join(f'"{part[:200]}"' if "." in part else part[:200] for part in path)
+        return CommandError(f"{self.name}, {key}: {problem}." if key else f"{self.name}: {problem}.")
 
     def checked_folder(self, folder: str, *path: str) -> str:
         """Return a folder that a service is to write to, without a final slash."""
@@ -116,12 +112,6 @@ class ServersFile:
         if hidden := next((each for each in _HIDDEN_FOLDERS if f"{folder}/".startswith(f"/{each}/")), None):
             raise self.mistake(f"services cannot keep data in /{hidden}. Use a folder in /mnt or /srv", *path)
         return folder.rstrip("/")
-
-    def _at(self, line: int, problem: str) -> CommandError:
-        return CommandError(f"{self.name}, line {line}: {problem}." if line else f"{self.name}: {problem}.")
-
-    def _line_of_server(self, zone: str, index: int) -> int:
-        return line_of_entry(self._text, ("zones", zone), index, self._zones[zone][index])
 
     def _section[Section: msgspec.Struct](self, table: object, kind: type[Section], *path: str) -> Section:
         known = kind.__struct_fields__
@@ -150,8 +140,7 @@ class ServersFile:
         places: dict[str, tuple[str, int]] = {}
         for host, zone, index in self._hosts():
             if first := places.get(host):
-                problem = f"{host} is already in {first[0]}, on line {self._line_of_server(*first)}"
-                raise self.server_mistake(problem, zone, index)
+                raise self.mistake(f"{host} is already in {first[0]}", "zones", zone)
             places[host] = zone, index
         keys = self._section_keys(sections, places)
         servers = [self._server(host, *place, keys.get(host, ""), sections) for host, place in places.items()]
@@ -176,7 +165,7 @@ class ServersFile:
             for index, host in enumerate(hosts):
                 if not _is_host(host.lower()):
                     problem = f"{host[:80]!r} must be a host name or IPv4 address that others can reach, without a port"
-                    raise self.server_mistake(problem, zone, index)
+                    raise self.mistake(problem, "zones", zone)
                 yield host.lower(), zone, index
 
     def _section_keys(self, keys: Collection[str], hosts: Collection[str]) -> dict[str, str]:

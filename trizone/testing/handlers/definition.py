@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
+from trizone.cluster.runtime.text_decoding import is_utf16
 from trizone.dynamo.strict import StrictRule
 from trizone.errors import SetupError
 from trizone.testing.handlers.interpreters import default_python
@@ -179,5 +180,5 @@ def _is_package(name: str, folder: Path) -> bool:
 
 def _is_utf16(file: Path) -> bool:
     with suppress(OSError), file.open("rb") as opened:
-        return opened.read(2) in (b"\xff\xfe", b"\xfe\xff")
+        return is_utf16(opened.read(2))
     return False

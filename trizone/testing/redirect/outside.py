@@ -11,7 +11,7 @@ import os
 import sys
 from collections.abc import Sequence
 from importlib import import_module
-from importlib.machinery import ModuleSpec
+from importlib.machinery import ModuleSpec, PathFinder
 from importlib.util import find_spec, spec_from_file_location
 from pathlib import Path
 from types import ModuleType
@@ -50,11 +50,13 @@ PORTABLE: Final = (
     "trizone.toolkit.terminal",
     "trizone.toolkit.terminal.text",
 )
-"""These need only Python 3.10 and its standard library, besides the project's pytest and botocore."""
+"""These need only Python 3.10 and its standard library, besides `DECODER` and the project's pytest and botocore."""
+DECODER: Final = "webencodings"
+"""A library in pure Python. A project that lacks it gets the one of Trizone's installation."""
 PLUGIN: Final = "trizone.pytest_plugin"
 SETTINGS_FILE: Final = "trizone.json"
-"""A file beside the copy, with the `package`'s folder, the server's `python` and `python_path`, and pytest's
-`options`."""
+"""A file beside the copy, with the `package`'s folder, the folder that holds the `decoder`, the server's `python` and
+`python_path`, and pytest's `options`."""
 INSIDE_A_TEST: Final = "PYTEST_CURRENT_TEST"
 LOADED_FILE: Final = "loaded"
 """Appears beside the copy when a pytest has loaded it."""
@@ -90,6 +92,16 @@ class _PortableFinder:
         return spec
 
 
+class _DecoderFinder:
+    """Finds `DECODER` among the libraries of Trizone's installation, and none of the others there."""
+
+    def __init__(self, folder: str) -> None:
+        self._folder = folder
+
+    def find_spec(self, name: str, _path: Sequence[str] | None, _target: ModuleType | None = None) -> ModuleSpec | None:
+        return PathFinder.find_spec(name, [self._folder]) if name == DECODER else None
+
+
 class _AddedOptions:
     """Adds to pytest's arguments. PYTEST_ADDOPTS would not do: a script that sets it would run without Trizone."""
 
@@ -115,6 +127,7 @@ def pytest_addoption(pluginmanager: Any) -> None:
     installed = find_spec("trizone")
     if installed is None or installed.origin is None:  # a folder without __init__.py may be a clone of Trizone
         sys.meta_path.insert(0, _PortableFinder(Path(settings["package"])))
+        sys.meta_path.append(_DecoderFinder(settings["decoder"]))
         from trizone.testing.redirect.child import ServerProcess
 
         ServerProcess.outside = settings["python"], settings["python_path"]

@@ -47,10 +47,13 @@ def run_pytest(command: Sequence[str], options: Sequence[str], *, for_ci: bool) 
 
     A run `for_ci` hides the user's AWS credentials, and fails if the plugin is known to have missed its pytest.
     """
+    import webencodings
+
     with temporary_folder() as folder:
         shutil.copyfile(outside.__file__, folder / f"{MODULE}.py")
         shutil.copyfile(search_path.__file__, folder / f"{PATH_MODULE}.py")
         settings = {"package": trizone.__path__[0], "python": sys.executable, "python_path": import_path()}
+        settings["decoder"] = str(Path(webencodings.__file__).parents[1])
         (folder / outside.SETTINGS_FILE).write_text(json.dumps({**settings, "options": options}))
         lists = {"PYTHONPATH": (os.pathsep, str(folder)), "PYTEST_PLUGINS": (",", MODULE)}
         added = "" if _needs_own_path_early(command) else search_path.added_options(folder, PATH_MODULE)

@@ -9,6 +9,7 @@ from typing import Any
 
 import msgspec
 
+from trizone.cluster.runtime.text_decoding import searchable
 from trizone.cluster.runtime.text_files import decode_text
 
 
@@ -35,8 +36,8 @@ def decode_progress[Checkpoint](data: bytes, kind: type[Checkpoint], version_max
 
 def is_other_file(data: bytes) -> bool:
     """Return whether the content is no checkpoint, not even a damaged one."""
-    # NUL bytes are ignored: a crash can leave a file of them, and UTF-16 has them between the letters.
-    return bool(data.strip(b"\0")) and b'"crc32"' not in data.replace(b"\0", b"")
+    # A crash can leave a file of NUL bytes.
+    return bool(data.strip(b"\0")) and b'"crc32"' not in searchable(data)
 
 
 def checksum(content: object) -> int:

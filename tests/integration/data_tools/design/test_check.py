@@ -42,7 +42,7 @@ def test_a_failed_pattern_gives_1_and_names_stay_text(check):
 def test_a_mistake_gives_2(check):
     done = check(SHOP.replace("sort_key", "sortkey"))
     assert (done.returncode, done.stdout) == (2, "")
-    assert "design.toml: Line 7: sortkey is not a key" in done.stderr
+    assert "design.toml: tables.orders.sortkey: sortkey is not a key" in done.stderr
 
 
 @pytest.mark.slow

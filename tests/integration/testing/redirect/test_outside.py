@@ -2,6 +2,7 @@
 
 import sys
 import sysconfig
+from pathlib import Path
 
 import pytest
 
@@ -39,6 +40,21 @@ def test_a_project_gets_only_the_plugin(tmp_path):
     (tmp_path / "test_it.py").write_text(USES_THE_SERVER)
     output = run_suite(tmp_path, *RUN, "--", "sh", "-c", WITHOUT_TRIZONE)
     assert "Trizone served 1 request.\n1 passed" in output, output
+
+
+@pytest.mark.slow
+def test_a_project_without_the_decoder_gets_it_from_the_installation(tmp_path):
+    purelib, libraries = sysconfig.get_path("purelib"), tmp_path / ".libraries"
+    libraries.mkdir()
+    for each in Path(purelib).iterdir():
+        if not each.name.startswith("webencodings"):
+            (libraries / each.name).symlink_to(each)
+    (tmp_path / "test_it.py").write_text(
+        "import shop\nfrom trizone.cluster.runtime.text_decoding import decode_text\n"
+        "def test_it(): assert (shop.tables(), decode_text('a'.encode('utf-16'))) == ([], 'a')"
+    )
+    output = run_suite(tmp_path, *RUN, "--", "sh", "-c", WITHOUT_TRIZONE.replace(purelib, str(libraries)))
+    assert "1 passed" in output, output
 
 
 @pytest.mark.slow

@@ -62,10 +62,12 @@ def test_the_design_in_the_manual_works():
         (USERS, 'items = [{ userId = "123", name', 'items = [{ user = "123", name', "Item 1 of profile does not fit"),
     ],
 )
-def test_a_mistake_is_named_with_its_line(text, old, new, problem):
-    line = text[: text.index(old)].count("\n") + 1
-    with pytest.raises(DesignError, match=rf"^Line {line}: .*{re.escape(problem)}"):
-        prediction_of(text.replace(old, new, 1).replace("\n", "\r\n").encode())
+def test_a_mistake_is_named_with_its_key(text, old, new, problem):
+    changed = text.replace(old, new, 1)
+    section = re.findall(r"^\[(.*)\]", changed[: changed.index("\n", text.index(old))], re.MULTILINE)[-1]
+    with pytest.raises(DesignError, match=re.escape(problem)) as raised:
+        prediction_of(changed.replace("\n", "\r\n").encode())
+    assert str(raised.value).startswith("table: " if section == "table.orders" else section)
 
 
 @pytest.mark.parametrize(
@@ -111,21 +113,6 @@ def test_a_table_has_at_most_20_global_and_5_local_indexes(index, most):
     assert len(predicted(shop(indexes=indexes, count=1, one={"delete": "order"})).usage.tables[0].items) == most + 1
 
 
-@pytest.mark.parametrize(
-    ("text", "advice"),
-    [
-        ("```toml\n[tables.a]\n```", "Markdown fence"),
-        ('[tables.a]\r\npartition_key =\u00a0"id"', "no-break space"),
-        ('[tables.a]\npartition_key\u00a0= "id"', "no-break space"),
-        ('[tables.a]\n\u00a0 partition_key = "id"', "no-break space"),
-        ("[tables.a]\npartition_key = \u201cid\u201d", "curly quotes"),
-    ],
-)
-def test_the_traces_of_pasting_are_named(text, advice):
-    with pytest.raises(DesignError, match=f"at line .*{advice}"):
-        prediction_of(text.encode())
-
-
-def test_a_key_that_reads_like_a_position_is_not_taken_for_one():
-    with pytest.raises(DesignError, match=r"twice \(at line 2,"):
-        prediction_of(b'["at line 9, column 1"]\n' * 2)
+def test_a_pasted_character_is_named_by_its_place():
+    with pytest.raises(DesignError, match="at line 2, column 17"):
+        prediction_of("[tables.a]\r\npartition_key = \u201cid\u201d".encode())

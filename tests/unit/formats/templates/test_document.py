@@ -31,12 +31,22 @@ def test_yaml_values(written, value):
     assert parse(f"a: {written}").data == {"a": value}
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "cp1252"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 @pytest.mark.parametrize("text", ["a:\n  - 1\n  - b: é\n", '{"a":\n\t[1,\n\t{"b": "é"}]}'])
 def test_windows_files_give_the_same_values_and_lines(text, encoding):
     document = parse(text.replace("\n", "\r\n").encode(encoding), "t")
     assert document.data == {"a": [1, {"b": "é"}]}
     assert document.place(("a", 1, "b", "absent")) == ("t", 3)
+
+
+@pytest.mark.parametrize(
+    ("content", "line"),
+    [("a:\n  b: 会員\n".encode("shift_jis"), 2), ("a: Größe\r\n\r\n".encode() + b"# a \x96 b\r\n", 3)],
+    ids=["Shift-JIS", "one byte of Windows-1252"],
+)
+def test_another_encoding_is_refused_with_its_line(content, line):
+    with pytest.raises(TemplateError, match=rf"^t:{line}: The line is not UTF-8; save the file as UTF-8\.$"):
+        parse(content, "t")
 
 
 @pytest.mark.parametrize("text", ["a: 1\na: 2", '{"a": 1,\n"a": 2}'])

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.support.samples.stacks import table, write
-from trizone.formats.templates.errors import TemplateLimitError
+from trizone.formats.templates.errors import TemplateError, TemplateLimitError
 from trizone.formats.templates.files.dotenv import load_file
 from trizone.formats.templates.files.loading import LoadOptions, load
 
@@ -78,6 +78,14 @@ def test_without_a_declared_version_the_projects_packages_tell_it(tmp_path, file
 def test_values_are_parsed_and_expanded(tmp_path, text, value):
     (tmp_path / ".env").write_bytes(text.encode())
     assert load_file(tmp_path / ".env", {"REAL": "real"}, expands=True)["NAME"] == value
+
+
+def test_a_file_is_decoded_as_a_template_is(tmp_path):
+    (tmp_path / ".env").write_text("A=1\nTOWN=Köln", "utf-16")
+    assert load_file(tmp_path / ".env", {}, expands=False) == {"A": "1", "TOWN": "Köln"}
+    (tmp_path / ".env").write_text("A=1\nTOWN=Köln", "cp1252")
+    with pytest.raises(TemplateError, match=r"\.env:2: The line is not UTF-8"):
+        load_file(tmp_path / ".env", {}, expands=False)
 
 
 def test_expansion_is_bounded(tmp_path):

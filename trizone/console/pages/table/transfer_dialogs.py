@@ -138,7 +138,7 @@ class ImportDialog:
                 choose.on("click", js_handler=f"() => getHtmlElement({upload.id}).querySelector('input').click()")
                 self._chosen = text("No file chosen", "muted")
             with box("fields"):
-                labels = ({} if table else _NEW_TABLE_OPTIONS) | {"encoding": "Encoding, if not Unicode (cp1252)"}
+                labels = ({} if table else _NEW_TABLE_OPTIONS) | {"encoding": "Encoding, if not UTF-8"}
                 self._options = {name: text_field(each).on_value_change(self._preview) for name, each in labels.items()}
                 self._numbers = text_field("Number columns of plain CSV (a, b)").on_value_change(self._preview)
             for name, each in (self._options | {"number": self._numbers}).items():

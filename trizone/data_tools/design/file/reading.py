@@ -8,12 +8,11 @@ from typing import Annotated, Any, Final
 import msgspec
 from msgspec import Meta
 
-from trizone.cluster.runtime.text_files import TextError, decode_text, parse_toml
-from trizone.cluster.runtime.toml_lines import line_of_key
+from trizone.cluster.runtime.text_files import TextError, parse_toml
 from trizone.data_tools.design.costs import Prices
 from trizone.data_tools.design.file.entities import entity_of
 from trizone.data_tools.design.file.patterns import pattern_of
-from trizone.data_tools.design.file.sections import section
+from trizone.data_tools.design.file.sections import dotted, section
 from trizone.data_tools.design.file.tables import table_of
 from trizone.data_tools.design.model import Design, DesignError
 from trizone.data_tools.design.prediction import Prediction
@@ -52,8 +51,8 @@ def prices_of(raw: dict[str, Any]) -> Prices:
 
 
 def prediction_of(content: bytes) -> Prediction:
-    """Parse a design file and predict its usage. Raises DesignError, whose message begins with the line number."""
-    with located(content):
+    """Parse a design file and predict its usage. Raises DesignError, whose message begins with the key."""
+    with located():
         return Prediction(Sample(design_of(document_of(content))))
 
 
@@ -68,11 +67,11 @@ def document_of(content: bytes) -> dict[str, Any]:
 
 
 @contextmanager
-def located(content: bytes) -> Iterator[None]:
-    """Begin the sentence of a DesignError with the line of its key in this file."""
+def located() -> Iterator[None]:
+    """Begin the sentence of a DesignError with its key."""
     try:
         yield
     except DesignError as error:
-        if error.path and (line := line_of_key(decode_text(content), error.path)):
-            raise DesignError(f"Line {line}: {error}") from None
+        if error.path:
+            raise DesignError(f"{dotted(error.path)}: {error}") from None
         raise

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from trizone.formats.templates.errors import TemplateError
-from trizone.formats.templates.files.reading import read_bytes
+from trizone.formats.templates.files.reading import read_text
 
 _BASE: Final = re.compile(r"(?:/lambda/|amazon/aws-lambda-)(python|nodejs)\b(?::(3\.\d+|\d+))?")
 
@@ -33,8 +33,7 @@ def image_source(context: Path, dockerfile: str, command: str) -> ImageSource:
     path = context / dockerfile
     if not os.path.isfile(path):
         raise TemplateError(f"It is a container image, and there is no {path}.")
-    text = read_bytes(path).decode("utf-8-sig", "replace")
-    text = re.sub(r"\\[ \t\r]*\n", " ", text)  # join continued lines
+    text = re.sub(r"\\[ \t]*\n", " ", read_text(path))  # join continued lines
     stages: dict[str, _Stage] = {}
     copied: list[Path] = []
     stage = _Stage("")

@@ -20,6 +20,7 @@ from trizone.formats.templates.document import (
     LinedDict,
     LinedList,
     TemplateDocument,
+    decoded,
     members,
     parse,
     place_of,
@@ -89,11 +90,12 @@ class _NestedFiles:
             if path is None:
                 raise UnreadError(f"There is no file {name}.")
             body = read_bytes(path)
-            document = parse(body, str(path))
+            text = decoded(body, str(path))
+            document = parse(text, str(path))
             self._count(len(body))
             if not members(members(document.data).get("Resources")):
                 raise UnreadError(f"{name} is not a template with Resources.")
-            if b"AWS::Include" in body.replace(b"\0", b""):  # also in UTF-16
+            if "AWS::Include" in text:
                 document = with_includes(document, self._files.beside(path))
             self._documents[name] = document
         self._count(len(str(self._documents[name].data)))  # each use counts, with its aliases expanded
