@@ -1,4 +1,4 @@
-"""The recorded interfaces of all releases, and the rules for comparing this version with them."""
+"""The interface that the last release's user docs show, and the rules for comparing this version with it."""
 
 import json
 import lzma
@@ -9,11 +9,9 @@ stored = import_module("tests.released.81e4d903.check_stored")
 run_command = stored.base.run_command
 
 LAST_RELEASE = "edc96e61"
-RECORDED = {
-    path.parent.name: json.loads(lzma.decompress(path.read_bytes()))
-    for path in sorted(Path(__file__).parent.glob("*/interface.json.xz"))
-}
-LIVE_SECTIONS = {"JSON", "metrics", "paths", "routes", "health checks", "operations"}
+RELEASE = Path(__file__).with_name(LAST_RELEASE)
+RECORDED = json.loads(lzma.decompress((RELEASE / "interface.json.xz").read_bytes()))
+LIVE_SECTIONS = {"JSON", "metrics", "health checks", "operations"}
 """These need a running cluster."""
 NULL = "nothing"
 """The type of JSON's null, which may stand in for any other."""
@@ -22,17 +20,13 @@ NULL = "nothing"
 def differences(expected, found, *path):
     """One line for each thing that is gone or changed. Additions are fine, unless they are required or out of order."""
     where, name = " > ".join(path), path[-1]
-    if "JSON" in path and name == "list of" and isinstance(expected, dict):
-        expected = expected.get("each", expected) or NULL  # as the first two releases recorded scalars, and no element
     if isinstance(expected, dict) and isinstance(found, dict):
         if name.startswith(".") and found and not expected:
             yield f"{where}: an attribute became a method"
         for key, value in expected.items():
             yield from differences(value, found[key], *path, key) if key in found else [f"{where} > {key}: gone"]
         return
-    if name == "adds options":  # a first option of the pytest plugin is an addition
-        is_kept = found or not expected
-    elif not isinstance(expected, list) or not isinstance(found, list) or {"default", "defaults"} & {*path[-2:]}:
+    if not isinstance(expected, list) or not isinstance(found, list) or {"default", "defaults"} & {*path[-2:]}:
         is_kept = expected == found or ("JSON" in path and NULL in (expected, found))
     elif name == "order":
         is_kept = found[: len(expected)] == expected

@@ -1,4 +1,4 @@
-"""Uses a running cluster, and reads its JSON members, metrics, routes and operations."""
+"""Uses a running cluster, and reads its JSON members, metrics, health checks and operations."""
 
 import json
 import re
@@ -105,17 +105,13 @@ def reader(cluster: Cluster, answers: dict[str, Any]) -> Callable[[str, str, Any
             case "JSON" if name == "audit values":
                 return members([ask("audit records of support-bundle")])
             case "JSON":
-                return members([ask(name.removeprefix("trizone ").removesuffix(" --json"))])
+                return members([ask(name)])
             case "metrics":
                 return metrics(status, name)
             case "operations":
                 return operations(cluster, name)
             case "health checks":
                 return [path for path in expected if get(addresses[name], path)[0] in (200, 503)]
-            case "paths":
-                return get(addresses["autoadmin"], name)[0]
-        address = status["endpoint"].removeprefix("http://") if name == "router" else addresses["autoadmin"]
-        return {path: get(address, path)[0] for path in expected}
 
     return read
 

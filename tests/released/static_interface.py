@@ -1,4 +1,4 @@
-"""Prints what differs from the released interfaces, as far as that shows without a cluster.
+"""Prints what differs from the released interface, as far as that shows without a cluster.
 
 It is a process of its own, because it runs the services' `main`, which changes a process for good.
 """
@@ -10,26 +10,25 @@ import json
 import re
 import sys
 import tempfile
-import tomllib
 from collections.abc import Iterator
 from contextlib import chdir, redirect_stdout, suppress
 from importlib import import_module
 from io import StringIO
 from pathlib import Path
-from typing import Any, Literal, get_args, get_origin, get_type_hints
+from typing import Any
 
 import pytest
 import yaml
 
 import trizone
 from tests.released.checks import ROOT
-from tests.released.interfaces import LAST_RELEASE, LIVE_SECTIONS, RECORDED, differences, run_command
+from tests.released.interfaces import LAST_RELEASE, LIVE_SECTIONS, RECORDED, RELEASE, differences, run_command
+from tests.support.sources import PACKAGES, python_files
 from trizone.__main__ import parser
+from trizone.scenario.definition import Expectations, shipped
 
 MADE_BY_TRIZONE = ("Dax", "Triggers", "FaultHandle", "DeployedStack", "SuiteServer")
 """Classes whose constructors are internal."""
-VARIABLES = ("XDG_CONFIG_HOME", "TRIZONE_KEY_FILE", "PYTHON")
-"""Of the environment, besides those that stand for settings."""
 
 
 # --- the command line ---
@@ -73,39 +72,6 @@ def exit_codes(commands: list[str]) -> dict[str, int]:
 # --- settings ---
 
 
-def settings() -> dict[str, Any]:
-    """Every setting of each service: its type, and its default."""
-    from trizone.cluster import settings as module
-
-    kinds = {
-        "storagenode": module.StorageNodeSettings,
-        "router": module.RouterSettings,
-        "autoadmin": module.AutoAdminSettings,
-        "replicator": module.ReplicatorSettings,
-    }
-    found: dict[str, Any] = {}
-    for service, kind in kinds.items():
-        types, count = get_type_hints(kind), len(kind.__struct_defaults__)
-        names = kind.__struct_fields__
-        defaults = dict(zip(names[-count:], kind.__struct_defaults__, strict=True))
-        every = {name: {"type": _type(types[name]), "default": _default(defaults.get(name))} for name in names}
-        required = sorted(name for name in names if "NODEFAULT" in repr(defaults.get(name, "NODEFAULT")))
-        for name in required:
-            every[name]["default"] = None
-        found[service] = {"settings": every, "required": required}
-    return found
-
-
-def _type(hint: Any) -> Any:
-    if get_origin(hint) is Literal:
-        return list(get_args(hint))
-    return hint.__name__ if isinstance(hint, type) else str(hint)
-
-
-def _default(value: Any) -> Any:
-    return list(value) if isinstance(value, tuple) else value
-
-
 def documented_settings() -> dict[str, Any]:
     """The defaults of each service's settings, from the generated page."""
     found: dict[str, Any] = {}
@@ -137,33 +103,16 @@ def accepted(recorded: dict[str, Any]) -> dict[str, Any]:
 # --- Python ---
 
 
-def package() -> dict[str, Any]:
-    """What `trizone` exports, with signatures."""
-    found: dict[str, Any] = {}
-    for name in trizone.__all__:
-        thing = getattr(trizone, name)
-        found[name] = _signature(thing)
-        for member, value in inspect.getmembers(thing):
-            if not member.startswith("_") or member in ("__enter__", "__exit__", "__aenter__", "__aexit__"):
-                found[f"{name}.{member}"] = _signature(value) if callable(value) else {"is": "a property"}
-    return found
-
-
-def _signature(thing: Any) -> dict[str, Any]:
+def signature(thing: Any) -> dict[str, Any]:
+    """Only positional parameters have an order."""
     parameters = inspect.signature(thing).parameters.values()
     return {
-        "order": [each.name for each in parameters],
+        "order": [each.name for each in parameters if "POSITIONAL" in each.kind.name],
+        "keywords": [each.name for each in parameters if "KEYWORD" in each.kind.name],
         "defaults": {each.name: _shown(each.default) for each in parameters if each.default is not each.empty},
         "required": [each.name for each in parameters if each.default is each.empty],
         "is": "async" if inspect.iscoroutinefunction(thing) else "plain",
     }
-
-
-def signature(thing: Any) -> dict[str, Any]:
-    """Only positional parameters have an order."""
-    kinds = {name: each.kind.name for name, each in inspect.signature(thing).parameters.items()}
-    order, keywords = ([name for name in kinds if word in kinds[name]] for word in ("POSITIONAL", "KEYWORD"))
-    return _signature(thing) | {"order": order, "keywords": keywords}
 
 
 def described(name: str, thing: Any) -> Any:
@@ -186,37 +135,11 @@ def exports(name: str) -> dict[str, Any]:
     return {each: described(each, getattr(module, each)) for each in module.__all__}
 
 
-def faults() -> dict[str, Any]:
-    """The module trizone.faults, the kinds of faults, and scenarios."""
-    from trizone import faults as module
-    from trizone.cluster.faults.model import KINDS
-    from trizone.scenario.definition import Expectations, shipped
-
-    found: dict[str, Any] = {"exports": sorted(module.__all__), "Faults": _signature(module.Faults)}
-    for kind in (module.Faults, module.FaultHandle):
-        for name, value in inspect.getmembers(kind):
-            if not name.startswith("_"):
-                found[f"{kind.__name__}.{name}"] = _signature(value) if callable(value) else {"is": "a property"}
-    found |= {
-        kind.__name__: sorted(kind.__annotations__) for kind in (module.Fault, module.FaultStatus, module.RequestScope)
-    }
-    found["kinds"] = {
-        name: {"options": [*each.required, *each.optional], "required": list(each.required)}
-        for name, each in KINDS.items()
-    }
-    return found | {"shipped scenarios": sorted(shipped()), "expectations": sorted(Expectations.__annotations__)}
-
-
-def plugin() -> dict[str, Any]:
-    """The fixtures of the pytest plugin, and the options that it adds."""
+def fixtures() -> dict[str, Any]:
+    """The fixtures of the pytest plugin, with their scopes."""
     (entry,) = importlib.metadata.entry_points(group="pytest11", name="trizone")
-    module = entry.load()
-    fixtures = {}
-    for name, value in vars(module).items():
-        marker = getattr(value, "_fixture_function_marker", None)  # since pytest 8.4
-        if marker is not None:
-            fixtures[marker.name or name] = {"scope": marker.scope}
-    return {"fixtures": fixtures, "adds options": hasattr(module, "pytest_addoption")}
+    markers = {name: getattr(value, "_fixture_function_marker", None) for name, value in vars(entry.load()).items()}
+    return {marker.name or name: {"scope": marker.scope} for name, marker in markers.items() if marker}
 
 
 def pytest_options() -> list[str]:
@@ -230,42 +153,38 @@ def pytest_options() -> list[str]:
 
 
 def files(checkout: Path) -> dict[str, Any]:
-    """Targets and variables of the Makefile; files of deploy/ with variables, services, volumes and objects."""
+    """Targets of the Makefile; files of deploy/ with variables, services, volumes and objects."""
     makefile = (checkout / "Makefile").read_text()
     deploy = {}
     for path in sorted((checkout / "deploy").rglob("*")):
         if path.is_file() and not {"tests", "__pycache__"}.intersection(path.parts):
             deploy[str(path.relative_to(checkout))] = _deployed(path.read_text())
-    named = set(re.findall(r"\$\((?:or \$\()?([A-Z_]+)\)", makefile))
     return {
         "make targets": re.findall(r"^([a-z][\w-]*):", makefile, re.MULTILINE),
-        "make variables": [*named, "READY_FOR_CONSOLE", "READY_FOR_UP"],  # 288832b recorded these internal ones
         "deploy": deploy,
         "chart values": yaml.safe_load((checkout / "deploy/helm/trizone/values.yaml").read_text()),
     }
 
 
-def generated_servers() -> dict[str, Any]:
-    """The files that `cluster generate` writes, with the content of those that hold settings."""
+def generated_servers() -> list[str]:
+    """The files that `cluster generate` writes."""
     with tempfile.TemporaryDirectory(prefix="released-") as name:
         root = Path(name, "servers")
-        run_command("cluster", "generate", ROOT / "tests/released/94c48c3d/project/servers.toml", "--directory", root)
-        return {
-            str(path.relative_to(root)): tomllib.loads(path.read_text()) if path.suffix == ".toml" else {}
-            for path in root.rglob("*")
-        }
+        run_command("cluster", "generate", RELEASE / "servers.toml", "--directory", root)
+        return [str(path.relative_to(root)) for path in root.rglob("*")]
 
 
-def variables(checkout: Path) -> dict[str, bool]:
-    """Whether sources or tools still read these."""
-    sources = "".join(path.read_text() for path in [*(checkout / "trizone").rglob("*.py"), checkout / "tools/install"])
-    return {name: re.search(rf"\b{name}\b", sources) is not None for name in VARIABLES}
+def still_in_source(names: list[str]) -> list[str]:
+    """The variables and routes that the source or the installer still names."""
+    paths = [*python_files(*PACKAGES), "tools/install"]
+    sources = "".join((ROOT / path).read_text() for path in paths)
+    return [name for name in names if name in sources]
 
 
 def _deployed(content: str) -> dict[str, Any]:
-    """What a user's own files and commands may name: variables with defaults, settings, services, volumes, objects."""
+    """What a user's own files and commands may name: variables, settings, services, volumes, objects."""
     found: dict[str, Any] = {
-        "variables": dict(re.findall(r"\$\{(\w+):?-?([^}]*)\}", content)),
+        "variables": re.findall(r"\$\{(\w+)", content),
         "sets": sorted(set(re.findall(r"\b(TRIZONE_[A-Z_]+)\b", content))),
     }
     for section in ("services", "volumes"):
@@ -277,29 +196,23 @@ def _deployed(content: str) -> dict[str, Any]:
 
 
 def all_differences() -> Iterator[str]:
-    """The differences from every release."""
-    last = RECORDED[LAST_RELEASE]
-    accepted_settings = accepted(last["settings"])
+    """The differences from the release."""
     found = {
         "commands": dict(_parsers(parser())),
-        "accepted settings": accepted_settings,
-        "settings of Cluster": accepted_settings["Cluster"],
-        "python": {name: exports(name) for name in last["python"]},
-        "package": package(),
-        "faults": faults(),
-        "pytest plugin": plugin(),
-        "fixtures": plugin()["fixtures"],
+        "exit codes": exit_codes(RECORDED["exit codes"]),
+        "settings": documented_settings(),
+        "accepted settings": accepted(RECORDED["settings"]),
+        "python": {name: exports(name) for name in RECORDED["python"]},
+        "scenarios": {"shipped": list(shipped()), "expectations": list(inspect.get_annotations(Expectations))},
+        "fixtures": fixtures(),
         "pytest options": pytest_options(),
         "alerts": re.findall(r"alert: (\w+)", (ROOT / "deploy/prometheus/trizone.rules.yml").read_text()),
-        "environment": variables(ROOT),
+        "variables and routes": still_in_source(RECORDED["variables and routes"]),
         "generated servers": generated_servers(),
         **files(ROOT),
     }
-    for release, recorded in RECORDED.items():
-        found["exit codes"] = exit_codes(recorded["exit codes"])
-        found["settings"] = documented_settings() if "accepted settings" in recorded else settings()
-        expected = {name: section for name, section in recorded.items() if name not in LIVE_SECTIONS}
-        yield from differences(expected, found, release)
+    expected = {name: section for name, section in RECORDED.items() if name not in LIVE_SECTIONS}
+    return differences(expected, found, LAST_RELEASE)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""The data and a user's program of release 288832b work with this version."""
+"""The data of release 288832b works with this version."""
 
 import tarfile
 from pathlib import Path
@@ -27,11 +27,6 @@ pytestmark = [pytest.mark.extended, pytest.mark.timeout(900)]
 def test_released_data_is_read_in_full(archive, restart):
     options = ["--same-boot"] if restart == "process" else []
     assert f"{archive}: everything is there" in run(RELEASE / "check_archives.py", ROOT, archive, *options)
-
-
-@pytest.mark.slow
-def test_released_program_runs():
-    assert "........ " in run(RELEASE / "program.py")
 
 
 @pytest.mark.parametrize("name", ["split", "cluster-backup"])

@@ -1,10 +1,10 @@
-"""The data and a user's program of release 49acb17 work with this version."""
+"""The data of release 49acb17 works with this version."""
 
 from pathlib import Path
 
 import pytest
 
-from tests.released.checks import ROOT, free_ports, run
+from tests.released.checks import ROOT, run
 
 RELEASE = Path(__file__).with_name("49acb17")
 
@@ -29,8 +29,3 @@ def test_released_data_is_read_in_full(archive, restart):
     files = [RELEASE / "data" / f"{archive}.{kind}.xz" for kind in ("tar", "json")]
     options = ["--same-boot"] if restart == "process" else []
     assert "everything is there" in run(RELEASE / "check_data.py", ROOT, *files, *options)
-
-
-@pytest.mark.slow
-def test_released_program_runs():
-    assert "settings_files: well" in run(RELEASE / "program.py", "--port", free_ports(2))

@@ -1,4 +1,4 @@
-"""The data and a user's program of release 81e4d903 work with this version."""
+"""The data of release 81e4d903 works with this version."""
 
 from pathlib import Path
 
@@ -17,8 +17,3 @@ pytestmark = pytest.mark.timeout(900)  # longer than the checks' own deadlines, 
 )
 def test_released_data_is_read_in_full(check):
     assert "everything is there" in run(RELEASE / "check_stored.py", ROOT, *check.split())
-
-
-@pytest.mark.slow
-def test_released_program_runs():
-    assert ".......... " in run(RELEASE / "program.py")

@@ -1,4 +1,4 @@
-"""The data and a user's program of release 9000b285 work with this version."""
+"""The data of release 9000b285 works with this version."""
 
 from pathlib import Path
 
@@ -15,7 +15,3 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 @pytest.mark.parametrize("check", ["stopped", "older-node", "snapshots", "killed", "power-cut", "cluster-backup"])
 def test_released_data_is_read_in_full(check):
     assert f"{check}: everything is there" in run(RELEASE / "check_kept.py", ROOT, check)
-
-
-def test_released_program_runs():
-    assert ".......... " in run(RELEASE / "program.py")

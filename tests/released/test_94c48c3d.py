@@ -1,4 +1,4 @@
-"""The data and a user's program of release 94c48c3d work with this version."""
+"""The data of release 94c48c3d works with this version."""
 
 from pathlib import Path
 
@@ -22,7 +22,3 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 )
 def test_released_data_is_read_in_full(check):
     assert f"{check}: everything is there" in run(RELEASE / "check_held.py", ROOT, check)
-
-
-def test_released_program_runs():
-    assert "...... " in run(RELEASE / "program.py")

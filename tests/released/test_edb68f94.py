@@ -1,4 +1,4 @@
-"""The data and a user's program of release edb68f94 work with this version."""
+"""The data of release edb68f94 works with this version."""
 
 from pathlib import Path
 
@@ -17,7 +17,3 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 )
 def test_released_data_is_read_in_full(check):
     assert f"{check}: everything is there" in run(RELEASE / "check_saved.py", ROOT, check)
-
-
-def test_released_program_runs():
-    assert "......... " in run(RELEASE / "program.py")

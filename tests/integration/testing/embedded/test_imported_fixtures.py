@@ -1,4 +1,4 @@
-"""Without plugin autoload, a test file imports only the fixtures that it uses, as it could in release 288832b."""
+"""Without plugin autoload, a test file imports only the fixtures that it uses."""
 
 import os
 import subprocess
