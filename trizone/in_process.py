@@ -35,6 +35,7 @@ from trizone.cluster.system.processes import raise_small_file_limit
 from trizone.cluster.system.sockets import hold_port
 from trizone.errors import CommandError, RefusedError
 from trizone.faults import Faults
+from trizone.stacks import DeployedStack
 from trizone.testing.embedded.advancing import advance_clock
 from trizone.testing.embedded.observable_settings import (
     ADMIN_SETTINGS,
@@ -55,7 +56,6 @@ if TYPE_CHECKING:
     from trizone.data_tools.loading.seeding import SeedFiles
     from trizone.dax import Dax
     from trizone.router.embedding import RouterTriggers
-    from trizone.stacks import DeployedStack
     from trizone.triggers import Triggers
 
 __all__ = ["Cluster"]
