@@ -27,10 +27,10 @@ test: $(READY_TO_DEVELOP)          ## the quick verdict: every feature, a node k
 test-extended: $(READY_TO_DEVELOP) ## the expensive cases, which CI runs after make test
 	tools/test extended $(ARGS)
 
-test-rotation: $(READY_TO_DEVELOP) ## the slow tests that CI runs for this commit; ARGS=--list or ARGS="--slice 3"
+test-rotation: $(READY_TO_DEVELOP) ## the slow tests that CI runs for this commit; ARGS="--slice 3" or "--slice all"
 	tools/test rotation $(ARGS)
 
-test-full: $(READY_TO_DEVELOP)     ## all three, and clients, containers, mutants, slow cases and rolling upgrades; resumes
+test-full: $(READY_TO_DEVELOP)     ## all three, and clients, containers, mutants, slow cases and rolling upgrades
 	tools/test full $(ARGS)
 
 soak: $(READY_TO_DEVELOP)          ## endurance runs and seed sweeps, within a time budget: MINUTES=240

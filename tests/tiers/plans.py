@@ -2,7 +2,8 @@
 
 import os
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterable
+from random import Random
 from typing import NamedTuple
 
 CORES = min(8, len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1)
@@ -17,6 +18,8 @@ REAL_TIME = (*CLUSTERS, "tests/unit")
 BY_TEST = (f"-n{CORES}", "--dist=worksteal")
 BY_FILE = (f"-n{CORES // 2 + 2}", "--dist=loadfile", "--no-loadscope-reorder")
 """A file stays in one process, so that its tests can share a cluster. They often wait, so two cores take three."""
+SLICES = 32
+"""With so many, a slice of the rotation takes two to five minutes on two cores."""
 ROUNDS, ROUND_S = 2, 15
 """How often new tests are repeated, and for how long a round starts further ones."""
 
@@ -41,20 +44,26 @@ def extended() -> list[Stage]:
     return _stages(CLUSTERS, "-m", "extended and not slow", FEW_EXAMPLES)
 
 
-def rotation(tests: Sequence[str]) -> list[Stage]:
-    """Slow tests start many processes, so each core takes only one of them."""
-    pytest = (*PYTEST, FEW_EXAMPLES)
-    stages = []
-    if computing := [test for test in tests if test.startswith(COMPUTING)]:
-        stages.append(Stage("simulation, property and tidy", (*pytest, *computing, *BY_TEST), background=True))
-    if others := [test for test in tests if test.startswith(REAL_TIME)]:
-        stages.append(Stage("clusters and unit", (*pytest, *others, *BY_FILE, f"-n{CORES}"), favoured=True))
-    return stages
+def rotation(chosen: str) -> list[Stage]:
+    """pytest-split slices each stage by its own durations. Slow tests start many processes, so a core takes one."""
+    split = () if chosen == "all" else (f"--splits={SLICES}", f"--group={chosen}")
+    pytest = (*PYTEST, FEW_EXAMPLES, "--cases=rotating", *split, "--clean-durations")
+    computing = (*pytest, "--durations-path=tests/data/durations/computing.json", *COMPUTING, *BY_TEST)
+    real_time = (*pytest, "--durations-path=tests/data/durations/real_time.json", *REAL_TIME, *BY_FILE, f"-n{CORES}")
+    return [
+        Stage("simulation, property and tidy", computing, background=True),
+        Stage("clusters and unit", real_time, favoured=True),
+    ]
 
 
-def repetitions(tests: Sequence[str]) -> list[Stage]:
-    command = (*PYTEST, *tests, FEW_EXAMPLES, f"--stop-after={ROUND_S}")
-    return [Stage(f"round {number + 1} beside a busy core", command) for number in range(ROUNDS)]
+def repetitions(tests: Iterable[tuple[str, str]], seed: str) -> list[Stage]:
+    """Repeat a quick case of these functions, given by file and name. The seed decides which files fit into a round."""
+    chosen = sorted((file, name) for file, name in tests if file.startswith(REAL_TIME))
+    Random(seed).shuffle(chosen)
+    files = dict.fromkeys(file for file, _ in chosen)
+    selection = ("-k", " or ".join(name for _, name in chosen), "-m", "not slow", "--cases=first")
+    command = (*PYTEST, *files, *selection, FEW_EXAMPLES, f"--stop-after={ROUND_S}")
+    return [Stage(f"round {number + 1} beside a busy core", command) for number in range(ROUNDS) if chosen]
 
 
 def full() -> list[Stage]:

@@ -1,61 +1,56 @@
-"""The pytest side of the tiers: selects the tests that are due, keeps time limits, and records results."""
+"""The pytest side of the tiers: selects the tests that are due, keeps time limits, and reports failures at once."""
 
+import json
+import shlex
+import sys
 import time
 from pathlib import Path
 from random import Random
 
 import pytest
 
-from tests.tiers.catalog import IS_ROTATING, write_catalog
 from tests.tiers.plans import COMPUTING
-from tests.tiers.recording import CpuMeter, Recorder
-from tests.tiers.results import read_results
-from tests.tiers.resuming import finished_tests
+from tests.tiers.rotation import TIERS, Case, first_cases, rotating_cases
 
 COMPUTING_TIMEOUT_S = 1800
 """Background tests can wait long for a core. The simulation detects its deadlocks itself."""
 SLOW_TIMEOUT_S = 400
 """For a slow test without a timeout of its own. It may share the cores with other clusters and browsers."""
+SELECTIONS = {"rotating": rotating_cases, "first": first_cases}
+_TIER = pytest.StashKey[str]()
 _FIRST_TEST_AT = pytest.StashKey[float]()
 
 
 def pytest_addoption(parser):
     parser.addoption("--record-seeds", action="store_true", help="save the seed that finds each simulated mutant")
-    parser.addoption("--results", metavar="FILE", help="append each test's outcome, duration and CPU time as JSON")
+    parser.addoption("--cases", choices=SELECTIONS, help="run only the rotation's cases, or each function's first")
     parser.addoption("--catalog", metavar="FILE", help="write each collected test and its tier as JSON")
-    parser.addoption("--resume", metavar="COUNT", type=int, help="leave out what the first COUNT results have finished")
+    parser.addoption("--failures", metavar="FILE", help="print and append the command that repeats each failed test")
     parser.addoption("--deadline", metavar="EPOCH_SECONDS", type=float, help="skip the tests that would end later")
     parser.addoption("--stop-after", metavar="SECONDS", type=float, help="skip the tests that would start later")
-
-
-def pytest_configure(config):
-    if config.option.results:
-        path = Path(config.option.results).absolute()
-        config.pluginmanager.register(CpuMeter(path))
-        if not hasattr(config, "workerinput"):
-            config.pluginmanager.register(Recorder(path))
 
 
 def pytest_itemcollected(item):
     is_further_case = hasattr(item, "callspec") and any(item.callspec.indices.values())
     if item.get_closest_marker("extended_once"):
         item.add_marker("slow" if is_further_case else "extended")
-    marks = {each.name for each in item.iter_markers()}
-    is_repetition = is_further_case and marks >= {"extended", "rotating_repeats"}
-    if (is_repetition or "rotating" in marks) and marks.isdisjoint(("slow", "soak")):
-        item.add_marker("slow")
-        item.stash[IS_ROTATING] = True
+    if is_further_case and item.get_closest_marker("extended") and item.get_closest_marker("rotating_repeats"):
+        item.add_marker("rotating")
+    item.stash[_TIER] = next(filter(item.get_closest_marker, reversed(TIERS)), "standard")
+    if item.stash[_TIER] == "rotating":
+        item.add_marker("slow")  # so that `-m` treats both alike
 
 
-@pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config, items):
+    """Select from all cases of each function. `-k`, `-m` and pytest-split come afterwards."""
+    cases = [Case(item.nodeid, item.stash[_TIER]) for item in items]
     if config.option.catalog:
-        write_catalog(Path(config.option.catalog), items)
-    if "soak" not in config.option.markexpr:
-        _deselect(config, items, {item.nodeid for item in items if item.get_closest_marker("soak")})
-    if config.option.resume:  # a worker that replaces a crashed one finds more results, but must select the same tests
-        earlier = read_results(Path(config.option.results))[: config.option.resume]
-        _deselect(config, items, finished_tests([item.nodeid for item in items], earlier))
+        Path(config.option.catalog).write_text(json.dumps(cases))
+    if config.option.cases:
+        cases = SELECTIONS[config.option.cases](cases)
+    due = {case.test for case in cases if case.tier != "soak" or "soak" in config.option.markexpr}
+    config.hook.pytest_deselected(items=[item for item in items if item.nodeid not in due])
+    items[:] = [item for item in items if item.nodeid in due]
     if config.option.deadline:  # so that short runs do not always skip the same tests
         Random(config.option.deadline).shuffle(items)
     for item in items:
@@ -63,11 +58,6 @@ def pytest_collection_modifyitems(config, items):
             item.add_marker(pytest.mark.timeout(COMPUTING_TIMEOUT_S))
         elif item.get_closest_marker("slow") and not item.get_closest_marker("timeout"):
             item.add_marker(pytest.mark.timeout(SLOW_TIMEOUT_S))
-
-
-def _deselect(config, items, tests):
-    config.hook.pytest_deselected(items=[item for item in items if item.nodeid in tests])
-    items[:] = [item for item in items if item.nodeid not in tests]
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -80,3 +70,22 @@ def pytest_runtest_setup(item):
         minutes = max((marker.kwargs.get("minutes", 0) for marker in item.iter_markers("soak")), default=0)
         if time.time() + 60 * minutes > deadline:
             pytest.skip("beyond the time budget; give make soak more MINUTES")
+
+
+def pytest_configure(config):
+    if config.option.failures and not hasattr(config, "workerinput"):
+        config.pluginmanager.register(FailureLog(config.option.failures))
+
+
+class FailureLog:
+    """Reports each failure as it happens, on stderr, because the output of a background stage waits until its end."""
+
+    def __init__(self, path):
+        self._path = path
+
+    def pytest_runtest_logreport(self, report):
+        if report.failed:
+            command = f"tools/test only {shlex.quote(report.nodeid)}"
+            print(f"\nFAILED: {command}", file=sys.stderr, flush=True)
+            with open(self._path, "a") as file:
+                print(command, file=file)

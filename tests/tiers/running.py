@@ -1,27 +1,40 @@
-"""Runs stages as processes, and collects their results."""
+"""Runs stages as processes, and gives one verdict."""
 
 import os
 import signal
 import subprocess
 import sys
+import tempfile
+import time
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
 from tests.tiers.plans import Stage
-from tests.tiers.results import Finished, read_results
-from tests.tiers.summary import INTERRUPTED
 
+INTERRUPTED, NOTHING_SELECTED = 2, 5
+"""Exit statuses of pytest."""
 GRACE_S = 30
 FAVOURED_NICE = -7
 """As much CPU as five services get, for the workers with their clients and in-process clusters."""
 
 
-def run_stages(stages: Sequence[Stage], arguments: Sequence[str], folder: Path) -> list[Finished]:
-    """Run every stage, also after a failure. The output of a background stage waits in its pipe until the end.
+def run_tier(stages: Sequence[Stage], arguments: Sequence[str], *, may_be_empty: bool = False) -> bool:
+    """Run the stages, print what has failed, and return whether the tier has passed."""
+    began = time.monotonic()
+    with tempfile.NamedTemporaryFile("r") as failures:
+        statuses = _run_stages(stages, [f"--failures={failures.name}", "-rfEs", "--durations=10", *arguments])
+        print("\n== summary", *sorted({f"Failed: {command.strip()}" for command in failures}), sep="\n")
+    failed = {name: status for name, status in statuses.items() if status not in (0, NOTHING_SELECTED)}
+    for name, status in failed.items():
+        print(f"The stage '{name}' ended with exit status {status}.")
+    passed = not failed and (may_be_empty or 0 in statuses.values())
+    print(f"{'PASSED' if passed else 'FAILED'} in {time.monotonic() - began:.0f} s")
+    return passed
 
-    Each stage adds its results to a file in `folder`, and leaves out the tests that this file shows as finished.
-    """
+
+def _run_stages(stages: Sequence[Stage], arguments: Sequence[str]) -> dict[str, int]:
+    """Run every stage, also after a failure. The output of a background stage waits in its pipe until the end."""
     processes, statuses = {}, {}
 
     def finish_background() -> None:
@@ -33,23 +46,22 @@ def run_stages(stages: Sequence[Stage], arguments: Sequence[str], folder: Path) 
         for stage in stages:
             if stage.alone:
                 finish_background()
-            processes[stage] = _start(stage, arguments, folder / stage.name)
+            processes[stage] = _start(stage, arguments)
             if not stage.background:
                 statuses[stage] = _follow(stage, processes[stage])
         finish_background()
     except KeyboardInterrupt:
         _interrupt([process for process in processes.values() if process.poll() is None])
-    return [Finished(each.name, statuses.get(each, INTERRUPTED), read_results(folder / each.name)) for each in stages]
+    return {stage.name: statuses.get(stage, INTERRUPTED) for stage in stages}
 
 
-def _start(stage: Stage, arguments: Sequence[str], results: Path) -> subprocess.Popen:
+def _start(stage: Stage, arguments: Sequence[str]) -> subprocess.Popen:
     """Start a stage in a group of its own, so that it and its workers get exactly one SIGINT, from `_interrupt`."""
-    command = [*stage.command, f"--results={results}", *arguments, f"--resume={len(read_results(results))}"]
+    command = [*stage.command, *arguments]
     process = subprocess.Popen(
         ["nice", *command] if stage.background else command,
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE if stage.background else None,
-        stderr=subprocess.STDOUT,
         process_group=None if stage.favoured else 0,
         start_new_session=stage.favoured,
     )
