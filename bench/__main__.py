@@ -12,7 +12,6 @@ from collections.abc import Iterable, Sequence
 
 import uvloop
 
-from bench import growth, lag
 from bench.expressions import EXPRESSIONS
 from bench.harness.calls import call, prepare
 from bench.harness.load import Measured, all_of, counts, for_seconds, run
@@ -83,26 +82,12 @@ def main() -> None:
     parser.add_argument("--routers", default="1", help="of a cluster of its own (1)")
     parser.add_argument("--nodes-per-zone", default="1", help="of a cluster of its own (1)")
     parser.add_argument("--partitions", type=counts, help="of a table in a cluster of its own (3; deployed: 3,100)")
-    parser.add_argument(
-        "--workloads", choices=(*KINDS, "lag", "growth"), default="single", help="what is measured (single)"
-    )
-    parser.add_argument("--rate", type=float, default=500.0, help="writes per second while lag is measured (500)")
-    parser.add_argument("--items", type=int, default=2_000_000, help="of 1 KB, that a table grows to (2000000)")
-    parser.add_argument("--pending", type=int, default=100_000, help="changes a region that was away lacks (100000)")
+    parser.add_argument("--workloads", choices=KINDS, default="single", help="what is measured (single)")
     add_modes(parser)
     options = parser.parse_args()
-    if options.items <= growth.SMALL:
-        parser.error(f"--items must be more than {growth.SMALL}")
     pids = [int(pid) for pid in options.pids.split(",") if pid]
     own = ["--routers", options.routers, "--nodes-per-zone", options.nodes_per_zone]
     own += ["--leaders", options.leaders] if options.leaders else []
-    if options.workloads == "growth":
-        growth.growth(options.items, options.seconds)
-        return
-    if options.workloads == "lag":
-        with lag.running_regions() as regions:
-            uvloop.run(lag.lag(regions, options.rate, options.seconds, options.pending))
-        return
     connections, workloads = options.connections, KINDS[options.workloads]
     if options.url:
         uvloop.run(bench(options.url.rstrip("/"), pids, connections, options.seconds, workloads))

@@ -198,8 +198,9 @@ def build(source: Path) -> Path:
     return source
 
 
-def add_options(parser: argparse.ArgumentParser, workloads: list[str]) -> None:
-    """The options that shape the load. `workloads` are the default ones."""
+def _add_options(parser: argparse.ArgumentParser) -> None:
+    """Add the options that shape the load."""
+    workloads = ["get", "query", "put", "batch"]
     parser.add_argument("--workloads", nargs="+", choices=[*WORKLOADS, *OWN_TABLES], default=workloads)
     parser.add_argument("--pairs", type=int, default=20, help="(20)")
     parser.add_argument("--seconds", type=float, default=1.0, help="per measurement (1)")
@@ -210,19 +211,16 @@ def add_options(parser: argparse.ArgumentParser, workloads: list[str]) -> None:
     parser.add_argument("--rest", type=float, default=0.0, help="seconds after loading; writes stay fresh for 60 (0)")
 
 
-def compare(old_source: Path, options: argparse.Namespace, old_name: str = "old", new_name: str = "new") -> None:
+def compare(old_source: Path, options: argparse.Namespace) -> None:
     """Measure both sides, and print a table for each mode and number of partitions and of connections."""
     for case in map(Case._make, product(options.modes, options.partitions, options.connections)):
         partitions = f", partitions: {case.partitions}" if case.partitions else ""
         print(f"\n{case.mode} mode{partitions}, connections: {case.connections}", flush=True)
-        _print_table(list(_pairs(old_source, case, options)), options.workloads, old_name, new_name)
+        _print_table(list(_pairs(old_source, case, options)), options.workloads)
 
 
-def _print_table(
-    pairs: list[tuple[str, float, float, float]], workloads: list[str], old_name: str, new_name: str
-) -> None:
-    ratio = f"{new_name} / {old_name}"
-    print(f"{ratio:18} {'requests a second':24} {'CPU a request':24} {old_name:>9} µs  {new_name:>9} µs")
+def _print_table(pairs: list[tuple[str, float, float, float]], workloads: list[str]) -> None:
+    print(f"{'new / old':18} {'requests a second':24} {'CPU a request':24} {'old':>9} µs  {'new':>9} µs")
     for name in workloads:
         _, rates, old, new = zip(*(each for each in pairs if each[0] == name), strict=True)
         costs = [after / before for before, after in zip(old, new, strict=True)]
@@ -235,7 +233,7 @@ def main() -> None:
     """Read the options and compare."""
     parser = argparse.ArgumentParser(prog="python -m bench.pairs", description=__doc__)
     parser.add_argument("commit")
-    add_options(parser, ["get", "query", "put", "batch"])
+    _add_options(parser)
     for side in ("old", "new"):
         parser.add_argument(f"--{side}", default="", metavar="FLAGS", help=f"flags of trizone up for the {side} side")
     options = parser.parse_args()

@@ -1,9 +1,7 @@
 """`make bench-peers`: Trizone beside other servers of DynamoDB's API, in turns, on this machine.
 
-The parts: `application` is one application test through boto3, `pytest` the same test with our fixture and with moto's
-mock, `rates` are requests a second, `etcd` compares puts and gets with three members of etcd, and `partitions` compares
-100 partitions with one. Each writes its own files. `rates` and `etcd` measure Trizone with its defaults, and as it is
-deployed. etcd runs in the same two ways.
+The parts: `rates` are requests a second, and `etcd` compares puts and gets with three members of etcd. Each writes its
+own files. Both measure Trizone with its defaults, and as it is deployed. etcd runs in the same two ways.
 """
 
 import argparse
@@ -18,19 +16,16 @@ from itertools import cycle
 from pathlib import Path
 from typing import Any, NamedTuple
 
-import boto3
 import uvloop
 
 from bench.__main__ import LOAD_CONNECTIONS
-from bench.application import application_test
 from bench.comparison import COMPARISON, TABLE_WORKLOADS
 from bench.harness import grpc_load
 from bench.harness.calls import call, prepare
 from bench.harness.etcd import Etcd, etcd_workloads, program, started_etcd
 from bench.harness.load import Measured, all_of, for_seconds, run
-from bench.harness.modes import MANY_PARTITIONS, MODES, add_modes, with_partitions
+from bench.harness.modes import MODES, add_modes
 from bench.harness.peer_servers import PEERS, install, started
-from bench.harness.pytest_runs import SUITES, pytest_milliseconds
 from bench.harness.requests import ANSWER_CHECKS, Requests
 from bench.harness.results import Results
 from bench.harness.server import cpu_by_process, cpu_seconds, exiting_on_sigterm, settle
@@ -51,9 +46,6 @@ WITH_OWN_TABLE = {
 """The rows that come from `TABLE_WORKLOADS`."""
 SCAN_CONNECTIONS = 4
 """A peer can take 0.3 s for a page, so more connections would keep it busy long after its turn."""
-APPLICATION_PEERS = ("dynalite memory", "roto memory", "roto durable")
-TESTS_PER_ROUND = 5
-FURTHER_TESTS = 20
 WARM_UP_S = 0.3
 FAILED_SHARE_MAX = 0.05
 """More failures are reported. A few percent of the transactions conflict by chance."""
@@ -83,37 +75,6 @@ def running(clusters: Mapping[str, Sequence[str]], peers: Sequence[str] = ()) ->
                 folder = data.parent / peer.name.replace(" ", "-")
                 servers[peer.name] = Server(*stack.enter_context(started(peer, folder)))
         yield servers
-
-
-def application(options: argparse.Namespace) -> Results:
-    """The application test by phase. A server's turn is a series of tests without rests, less the first one."""
-    clusters = {"test server": ["--single-process"], f"{OURS} ephemeral": ["--ephemeral"], OURS: []}
-    results = Results("milliseconds", tuple(clusters))
-    session = boto3.Session("any", "any", region_name="us-east-1")
-    with running(clusters, [name for name in options.peers if name in APPLICATION_PEERS]) as servers:
-        clients = {name: session.client("dynamodb", endpoint_url=each.endpoint) for name, each in servers.items()}
-        for index_count, suffix in ((1, ""), (8, ", eight indexes")):
-            for _ in range(options.rounds):
-                for name, client in clients.items():
-                    application_test(client, index_count)
-                    for _ in range(TESTS_PER_ROUND):
-                        spent = application_test(client, index_count)
-                        results.add(name, {phase + suffix: each for phase, each in spent.items()})
-                    settle(servers[name].pids)
-    return results
-
-
-def pytest_runs(options: argparse.Namespace) -> Results:
-    """A run of one test, with all imports, and what each further test adds. A run before them writes the bytecode."""
-    results = Results("milliseconds", (OURS,))
-    for suite in SUITES:
-        pytest_milliseconds(suite, 1)
-    for _ in range(options.rounds):
-        one = {suite: pytest_milliseconds(suite, 1) for suite in SUITES}
-        for suite, first in one.items():
-            further = pytest_milliseconds(suite, 1 + FURTHER_TESTS) - first
-            results.add(suite, {"first test": first, "each further test": further / FURTHER_TESTS})
-    return results
 
 
 def rates(options: argparse.Namespace) -> Results:
@@ -156,15 +117,6 @@ def _etcd_clients(etcd: Etcd, name: str) -> Iterator[tuple[str, Server, list[byt
     yield f"etcd {etcd.version} HTTP{suffix}", Server(etcd.gateway, etcd.pids, http), workload.http
     grpc = partial(grpc_load.run, method=workload.method, tls=etcd.tls("h2"), token=etcd.token)
     yield f"etcd {etcd.version} gRPC{suffix}", Server(etcd.grpc, etcd.pids, grpc), workload.messages
-
-
-def partitions(options: argparse.Namespace) -> Results:
-    """Puts and gets on a table of 100 partitions, and on a table of one."""
-    counts = {f"{MANY_PARTITIONS} partitions": MANY_PARTITIONS, "1 partition": 1}
-    results = Results("requests a second", (f"{MANY_PARTITIONS} partitions",))
-    with running({name: with_partitions(count) for name, count in counts.items()}) as servers:
-        compare(results, servers, ("put 1 KB", "get strong"), options)
-    return results
 
 
 def compare(
@@ -254,13 +206,7 @@ def _index_lag(server: Server, indexes: Sequence[tuple[str, str]]) -> float:
     return time.monotonic() - began
 
 
-PARTS = {
-    "application": application,
-    "pytest": pytest_runs,
-    "rates": rates,
-    "etcd": beside_etcd,
-    "partitions": partitions,
-}
+PARTS = {"rates": rates, "etcd": beside_etcd}
 
 
 def _arguments() -> argparse.Namespace:
@@ -271,7 +217,7 @@ def _arguments() -> argparse.Namespace:
     parser.add_argument("--peers", type=lambda text: text.split(","), default=peers, help=f"({','.join(peers)})")
     parser.add_argument("--connections", type=int, default=64, help="(64)")
     parser.add_argument("--seconds", type=float, default=3.0, help="per measurement of a rate (3)")
-    parser.add_argument("--rounds", type=int, default=3, help=f"{TESTS_PER_ROUND} application tests are one round (3)")
+    parser.add_argument("--rounds", type=int, default=3, help="(3)")
     parser.add_argument("--out", default="bench/results/peers", help="how the names of the files start")
     add_modes(parser)
     options = parser.parse_args()

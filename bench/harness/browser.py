@@ -1,4 +1,4 @@
-"""The system's Chromium and a console process, for the console's tests, benchmark and pictures."""
+"""The system's Chromium and a console process, for the console's tests and pictures."""
 
 import shutil
 import subprocess

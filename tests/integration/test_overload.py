@@ -7,8 +7,8 @@ import boto3
 import pytest
 from botocore.config import Config
 
-from bench.harness.overload_kinds import KINDS, UNIQUE, load_tables
 from bench.harness.server import running_cluster
+from tests.integration.overload_kinds import KINDS, UNIQUE, load_tables
 from tests.support.tiers import tiered
 
 THREADS = 64

@@ -8,8 +8,6 @@ import pytest
 from tests.support.sources import ROOT
 
 SHARED_SIZES = {
-    "bench.harness.flood.WARM_UP_S": 0.1,
-    "bench.harness.overload_kinds.ROWS": 50,
     "bench.harness.requests.ITEMS": 50,
     "bench.harness.requests.PREPARED": 50,
     "bench.harness.requests.QUERY_PARTITIONS": 2,

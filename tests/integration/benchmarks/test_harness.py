@@ -6,7 +6,6 @@ import signal
 import sys
 import uuid
 from argparse import Namespace
-from collections import Counter
 from functools import partial
 from importlib import import_module
 from itertools import islice
@@ -21,16 +20,13 @@ import uvloop
 
 from bench import sick_nodes
 from bench.__main__ import ALL, bench, measure
-from bench.application import application_test
 from bench.comparison import COMPARISON, INDEX_KEYS, TABLE_WORKLOADS
 from bench.expressions import EXPRESSIONS
 from bench.harness import etcd, grpc_load, requests
 from bench.harness.calls import call, prepare
 from bench.harness.load import Measured, all_of, run
-from bench.harness.pytest_runs import pytest_milliseconds
 from bench.harness.requests import ANSWER_CHECKS, WORKLOADS, Requests, http_request
 from bench.harness.results import Results
-from bench.lag import row
 from bench.peers import INDEXED, beside_etcd, compare, running
 from bench.transactions import TRANSACTIONS
 from tests.support.programs import path_of
@@ -80,11 +76,6 @@ async def test_wrong_answers_and_broken_connections_are_errors(trizone: str) -> 
         measured = await run(f"http://127.0.0.1:{port}", all_of([nonsense] * 3), connections=1)
     assert measured.errors == 1
     assert measured.latencies == []
-
-
-def test_lags_are_told_in_milliseconds() -> None:
-    found = row("region", [0.001 * number for number in range(100, 0, -1)])
-    assert found.split() == ["region", "100", "51.0", "100.0"]
 
 
 def test_percentiles() -> None:
@@ -187,21 +178,6 @@ def test_unprocessed_keys_and_an_ignored_projection_are_errors() -> None:
         assert not ANSWER_CHECKS[WORKLOADS[name]](json.dumps(answer).encode())
 
 
-def test_the_application_test_makes_its_requests_and_leaves_no_table(trizone_client: Any) -> None:
-    sent: Counter[str] = Counter()
-    trizone_client.meta.events.register("before-call.dynamodb", lambda model, **_: sent.update([model.name]))
-    spent = application_test(trizone_client)
-    assert spent.pop("whole test") == pytest.approx(sum(spent.values()))
-    assert sum(sent[name] for name in ("BatchWriteItem", "PutItem", "UpdateItem", "DeleteItem")) == 18
-    assert sum(sent[name] for name in ("GetItem", "Query", "Scan")) == 16
-    assert trizone_client.list_tables()["TableNames"] == []
-
-
-@pytest.mark.slow
-def test_a_run_of_pytest_is_timed() -> None:
-    assert pytest_milliseconds("trizone", 1) > 0
-
-
 @pytest.mark.slow
 def test_an_ephemeral_cluster_takes_puts_with_two_indexes(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(requests, "ITEMS", 20)
@@ -237,9 +213,7 @@ def test_a_refused_call_names_its_operation_and_the_error(trizone: str) -> None:
         call(trizone, "CreateBackup", {"TableName": "absent", "BackupName": "any"})
 
 
-@pytest.mark.parametrize(
-    "program", ["__main__", "gigabytes.__main__", "latency.__main__", "overload", "pairs", "peers"]
-)
+@pytest.mark.parametrize("program", ["__main__", "gigabytes.__main__", "latency.__main__", "pairs", "peers"])
 def test_a_program_gives_sigterm_back(program: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "argv", ["bench", "--help"])
     before = signal.getsignal(signal.SIGTERM)

@@ -15,7 +15,6 @@ from bench.harness.calls import prepare
 from bench.harness.load import all_of, run
 from bench.harness.modes import deployed_cluster
 from bench.harness.requests import WORKLOADS, Requests
-from bench.put_trace import STEPS
 from tests.support.sources import HAS_GIT
 
 ONE_PAIR = "--workloads put --pairs 1 --seconds 0.5 --connections 4"
@@ -59,13 +58,6 @@ def test_a_deployed_cluster_takes_every_workload_but_only_with_current_signature
 
 
 @pytest.mark.slow
-def test_the_trace_of_a_put_has_every_step(output_of, monkeypatch):
-    monkeypatch.setenv("PYTHONPATH", "")  # so that the program's value is taken back
-    output = output_of("bench.put_trace", PUTS=20)
-    assert not [step for step in STEPS.values() if f" {step}\n" not in output]
-
-
-@pytest.mark.slow
 @pytest.mark.skipif(not HAS_GIT, reason="needs a git clone")
 def test_a_commit_is_compared_in_pairs(output_of):
     output = output_of(f"bench.pairs HEAD {ONE_PAIR} --partitions 2")
@@ -73,19 +65,9 @@ def test_a_commit_is_compared_in_pairs(output_of):
 
 
 @pytest.mark.slow
-def test_encryption_is_compared_in_pairs(output_of):
-    assert re.search(r"encrypted / plain .*\nput +\d", output_of(f"bench.encryption {ONE_PAIR}"))
-
-
-@pytest.mark.slow
 def test_the_comparison_with_peers_writes_its_figures(output_of, tmp_path):
-    """This part installs no other server."""
-    output_of(f"bench.peers --parts partitions --rounds 1 --seconds 0.1 --out {tmp_path}/peers", WARM_UP_S=0)
-    rounds = json.loads((tmp_path / "peers-partitions.json").read_text())["rounds"]
-    assert rounds["put 1 KB"].keys() == {"100 partitions", "1 partition"}
-
-
-@pytest.mark.slow
-def test_a_flood_is_measured(output_of):
-    output = output_of("bench.overload --kinds get --connections 4 --seconds 0.3", has_target=True, RECOVERY_S=0.1)
-    assert re.search(r"\nget +4 +\d", output)
+    """With an empty list of peers, it installs no other server."""
+    command = f"bench.peers --parts rates --rounds 1 --seconds 0.1 --out {tmp_path}/peers"
+    output_of(command, WARM_UP_S=0, PEERS=(), WITH_OWN_TABLE={}, COMPARISON={"put 1 KB": COMPARISON["put 1 KB"]})
+    rounds = json.loads((tmp_path / "peers.json").read_text())["rounds"]
+    assert rounds["put 1 KB"].keys() == {"trizone", "trizone deployed"}

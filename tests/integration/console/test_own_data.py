@@ -6,7 +6,6 @@ from urllib.request import urlopen
 import pytest
 from playwright.sync_api import expect
 
-from bench.console import HIDE_TAB
 from bench.harness.browser import ANNOUNCEMENT, visit
 from tests.integration.console.samples import ATTRIBUTES, BINARY, MARKUP, key
 from tests.integration.console.user import choose, fill, press, section
@@ -17,6 +16,8 @@ from trizone.dynamo.errors import ApiError
 from trizone.faults import Faults
 from trizone.toolkit.client import connect
 
+HIDE_TAB = """Object.defineProperty(document, "visibilityState", {value: "hidden"});
+document.dispatchEvent(new Event("visibilitychange"))"""
 pytestmark = pytest.mark.slow
 OVERFLOW = "[...document.querySelectorAll('html, .q-table__middle')].some(each => each.scrollWidth > each.clientWidth)"
 

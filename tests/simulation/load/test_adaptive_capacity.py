@@ -3,13 +3,12 @@
 import asyncio
 from collections import Counter
 from functools import partial
-from itertools import islice
+from itertools import count, cycle, islice
 
 import orjson
 import pytest
 from msgspec.structs import replace
 
-from bench.heat import keys
 from tests.simulation.harness import cluster as simulated
 from tests.support.endpoint import new_table
 from tests.support.simulated.virtual_loop import run_virtual
@@ -20,6 +19,13 @@ from trizone.cluster.runtime.cpu import CpuUse
 from trizone.dynamo.keys import partition_hash
 
 RATE = 10
+
+
+def keys():
+    """Nine in ten are hot. Their hashes lie in the first sixteenth, so halving ranges would not separate them."""
+    candidates = (f"hot-{number}" for number in count())
+    hot = cycle(islice((key for key in candidates if partition_hash("S", key)[0] < 16), 20))
+    return (next(hot) if number % 10 else f"cold-{number}" for number in count())
 
 
 async def call(cluster, operation, service="DynamoDB_20120810", **body):

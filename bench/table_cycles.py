@@ -1,6 +1,6 @@
 """Each process's anonymous memory, in MB, while tables are created, used and deleted. It should level off.
 
-python -m bench.features.table_cycles
+python -m bench.table_cycles
 """
 
 import argparse

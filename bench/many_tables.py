@@ -1,4 +1,4 @@
-"""CreateTable in a cluster with many tables and in one with few, in turns: python -m bench.features.many_tables"""
+"""CreateTable in a cluster with many tables and in one with few, in turns: python -m bench.many_tables"""
 
 import argparse
 import statistics

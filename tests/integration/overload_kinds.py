@@ -1,8 +1,7 @@
-"""The kinds of requests that `bench.overload` sends, and the tables that they need."""
+"""The kinds of requests that `test_overload.py` sends, and the tables that they need."""
 
 import json
-from collections.abc import Callable, Iterator, Sequence
-from itertools import count
+from collections.abc import Callable, Sequence
 from typing import Any
 from urllib.request import Request, urlopen
 
@@ -83,8 +82,6 @@ _FIXED: dict[str, tuple[str, Body]] = {
     "large-partiql": ("ExecuteStatement", {"Statement": """SELECT * FROM "rows" WHERE contains("data", 'y')"""}),
 }
 KINDS: dict[str, Kind] = {name: (lambda _, made=made: made) for name, made in _FIXED.items()} | {"records": _records}
-FILLING = ("large-put", "large-update", "large-batch", "large-transaction")
-"""These write so much that snapshots would slow down the later steps, so each step gets a new cluster."""
 
 
 def _target(operation: str) -> str:
@@ -102,12 +99,11 @@ def call(endpoint: str, operation: str, body: Body) -> Body:
 
 def load_tables(endpoint: str) -> None:
     """Create and fill all tables."""
-    for name in ("other", "written", "rows", "pages", "largest"):
+    for name in ("written", "rows", "pages", "largest"):
         call(endpoint, "CreateTable", create_table(name))
     stream = {"StreamSpecification": {"StreamEnabled": True, "StreamViewType": "NEW_IMAGE"}}
     call(endpoint, "CreateTable", create_table("streamed") | stream)
     tables = {
-        "other": [_item(1, 0, SMALL)],
         "rows": [_item(n, 0, 90) for n in range(ROWS)],
         "pages": [_item("list", n, 20_000) for n in range(100)],
         "largest": [_item("list", 0, LARGEST)],
@@ -117,21 +113,3 @@ def load_tables(endpoint: str) -> None:
     loaded = uvloop.run(run(endpoint, all_of([http_request(endpoint, "BatchWriteItem", each) for each in batches]), 4))
     assert not loaded.errors
     call(endpoint, "TransactWriteItems", json.loads(json.dumps(_transaction(25, 1)).replace(UNIQUE, "ledger")))
-
-
-def other_get(endpoint: str) -> bytes:
-    """The request of the client that shares nothing with the flood but the cluster."""
-    return http_request(endpoint, "GetItem", {"TableName": "other", "Key": _key(1), "ConsistentRead": True})
-
-
-def requests_of(kind: str, endpoint: str) -> Iterator[Sequence[bytes]]:
-    """The requests of a kind without end, each in parts, so that a thousand large ones share their memory."""
-    operation, body = KINDS[kind](endpoint)
-    request = http_request(endpoint, operation, body).replace(
-        b"DynamoDB_20120810." + operation.encode(), _target(operation).encode()
-    )
-    first, *rest = request.split(UNIQUE.encode())
-    for number in count():
-        unique = b"%0*d" % (len(UNIQUE), number % 2_000)
-        parts = [first, *(part for each in rest for part in (unique, each))]
-        yield parts if len(request) > LARGE else [b"".join(parts)]
