@@ -9,17 +9,16 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
-from trizone.__main__ import parser  # noqa: E402
+from trizone.__main__ import GROUPS  # noqa: E402
 
 TARGET = ROOT / "docs/using/commands.md"
 HEAD = "| command | purpose |\n| --- | --- |\n"
 
 
 def _rows() -> Iterator[str]:
-    top = parser()
-    for title, names in top.command_groups.items():
+    for title, group in GROUPS.items():
         yield f"| **{title}** | |\n"
-        yield from (f"| `{name}` | {top.commands[name].description} |\n" for name in names)
+        yield from (f"| `{name}` | {summary} |\n" for name, summary in group.items())
 
 
 def with_current_table(page: str) -> str:

@@ -57,7 +57,7 @@ GROUPS = {
         "regions": "inspect, compare and detach global tables",
         "cluster": "prepare, back up, restore or recover a whole cluster",
         "archive": "check the archive of backups and recovery windows",
-        "support-bundle": "collect a cluster's state in one file, without secrets or items",
+        "support-bundle": "collect a cluster's state in a file, without secrets or items",
     },
     "Secure a cluster": {
         "user": "manage users, their access keys and policies",
@@ -79,6 +79,7 @@ GROUPS = {
 }
 COMMANDS = {name: summary for group in GROUPS.values() for name, summary in group.items()}
 """Each command with its summary, so that `trizone --help` imports none of them."""
+_SUMMARY = "Trizone is a replicated DynamoDB cluster to run, test against and break."
 _SPAWNING_STORAGE = ("up", "container", "demo", "run")
 """The commands that may run storage nodes in child processes, where a missing module would end in a traceback."""
 
@@ -88,11 +89,10 @@ def parser(chosen: str | None = None) -> Parser:
 
     If `chosen` names no command, the parser only knows enough for `--help`, `--version` and an error.
     """
-    top = Parser(prog="trizone", description="Trizone is a replicated DynamoDB cluster to run, test against and break")
-    top.command_groups = GROUPS
-    commands = top.add_subparsers(dest="command", required=True, metavar="COMMAND", prog=top.prog)
+    top = Parser(prog="trizone", description=_SUMMARY, epilog=_overview())
+    commands = top.add_subparsers(dest="command", required=True, metavar="COMMAND", help="one of the commands below")
     for name in [chosen] if chosen in COMMANDS else COMMANDS:
-        command = commands.add_parser(name, help=COMMANDS[name], description=COMMANDS[name])
+        command = commands.add_parser(name, description=COMMANDS[name])
         if chosen in (None, name):
             _define(name, command)
     if chosen not in COMMANDS:
@@ -100,6 +100,14 @@ def parser(chosen: str | None = None) -> Parser:
             "--version", action="version", version=f"trizone {_version()}", help="show the version and exit"
         )
     return top
+
+
+def _overview() -> str:
+    """Return the commands with their summaries, under the headings of their groups."""
+    lines = []
+    for title, group in GROUPS.items():
+        lines += [f"{title.lower()}:", *(f"  {name:<15} {summary}" for name, summary in group.items()), ""]
+    return "\n".join([*lines, "'trizone help COMMAND' shows a command's options, 'trizone manual' the manual."])
 
 
 def _define(name: str, command: Parser) -> None:

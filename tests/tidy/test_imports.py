@@ -48,7 +48,18 @@ MAY_IMPORT = {
     "replicator": {*BASE, *LIBRARIES},
     "trizone": {
         *(*BASE, *SERVICES, *LIBRARIES, "formats", "cryptography", "boto3", "botocore", "pytest", "uvloop"),
-        *("_pytest", "api", "fastapi", "nicegui", "prompt_toolkit", "shtab", "starlette", "uvicorn", "webencodings"),
+        *(
+            "_pytest",
+            "api",
+            "fastapi",
+            "nicegui",
+            "prompt_toolkit",
+            "rich",
+            "shtab",
+            "starlette",
+            "uvicorn",
+            "webencodings",
+        ),
     },
 }
 
@@ -98,6 +109,7 @@ ONLY_IN = {
     "lark": tuple(f"trizone/api/partiql/{name}.py" for name in ("build", "faults", "grammar", "mistakes", "terms")),
     "numpy": tuple(f"storagenode/vectors/{name}.py" for name in ("blocks", "results", "scoring")),
     "prompt_toolkit": ("trizone/cli/shell/prompt.py",),
+    "rich": ("trizone/toolkit/terminal/cells.py",),
     "obstore": ("trizone/cluster/objects/s3.py",),
     "amazon": ("trizone/formats/ion_values.py",),
     "webencodings": ("trizone/cluster/runtime/text_decoding.py", "trizone/testing/server/pytest_program.py"),

@@ -5,8 +5,8 @@ A command's `define_…` function adds its arguments and sets `run`, directly or
 function that takes the parsed arguments. That function returns an exit code, or None for 0. It may raise `CommandError`
 or `ClientError`, which `main` prints as one line, with control characters escaped.
 
-Each command needs an example in `trizone/toolkit/terminal/examples.txt`; `trizone/toolkit/terminal/help_page.py` says
-how to word its help.
+Each command needs an example in `trizone/toolkit/terminal/examples.txt`. An option's help is a phrase that
+begins with a verb, and ends with its notes, as in "(repeatable; default: none)".
 
 A module imports at its top what all its actions need. Only what is slow to load and not always needed is imported
 inside a function.

@@ -57,7 +57,7 @@ def define_cache(cache: Parser) -> None:
         kind: Callable[[str], object] = byte_size if flag == "--size" else partial(_setting_text, setting)
         cache.add_argument(flag, dest=setting, metavar=metavar, help=text, type=kind)
     cache.set_defaults(run=_serve)
-    actions = cache.add_subparsers(dest="action", metavar="COMMAND", prog=cache.prog)
+    actions = cache.add_subparsers(dest="action", metavar="COMMAND")
     for name, text in _COMMANDS.items():
         command = actions.add_parser(name, help=text, description=text)
         command.set_defaults(run=_control, seconds=0.0)

@@ -21,7 +21,8 @@ from trizone.toolkit.local.certificates import (
     write_pair,
 )
 from trizone.toolkit.terminal.arguments import Parser, folder_path, number_between
-from trizone.toolkit.terminal.text import print_table, printable
+from trizone.toolkit.terminal.tables import print_table
+from trizone.toolkit.terminal.text import printable
 
 
 def define_certs(certs: Parser) -> None:
@@ -32,7 +33,7 @@ def define_certs(certs: Parser) -> None:
         type=folder_path,
         default=Path("certs"),
         metavar="DIR",
-        help="write the authority's files to this folder",
+        help="write the authority's files to this folder (default: %(default)s)",
     )
     authority.add_argument(
         "--cluster-id",
@@ -47,29 +48,39 @@ def define_certs(certs: Parser) -> None:
     )
     authority.add_argument("--keep", action="store_true", help="do nothing if there is an authority already")
     issue = certs.add_subcommand("issue", "issue a certificate for a process, or for HTTPS at the router", _issue)
-    issue.add_argument("role", choices=(*ROLES, "https"), help="the role of the certificate's owner")
+    issue.add_argument("role", choices=(*ROLES, "https"), metavar="ROLE", help="the owner's role (one of: %(choices)s)")
     issue.add_argument("name", nargs="?", help="the name of the files, and of the process in logs (default: the role)")
     issue.add_argument(
         "--directory",
         type=folder_path,
         default=Path("certs"),
         metavar="DIR",
-        help="use the authority in this folder, and write the files there",
+        help="use the authority in this folder, and write the files there (default: %(default)s)",
     )
     issue.add_argument(
         "--host",
         action="append",
         default=[],
         metavar="NAME",
-        help="add a name or address by which clients reach the router (default: none)",
+        help="add a name or address by which clients reach the router (repeatable; default: none)",
     )
     days = number_between(1, 3_650)
     issue.add_argument(
-        "--days", type=days, default=365, metavar="N", help="make the certificate valid for this many days"
+        "--days",
+        type=days,
+        default=365,
+        metavar="N",
+        help="make the certificate valid for this many days (default: %(default)s)",
     )
     issue.add_argument("--keep", action="store_true", help="do nothing if the certificate is there already")
     listing = certs.add_subcommand("list", "show the certificates in a folder, and when they expire", _list)
-    listing.add_argument("--directory", type=folder_path, default=Path("certs"), metavar="DIR", help="read this folder")
+    listing.add_argument(
+        "--directory",
+        type=folder_path,
+        default=Path("certs"),
+        metavar="DIR",
+        help="read this folder (default: %(default)s)",
+    )
     listing.add_argument("--json", action="store_true", help="print the result as JSON")
     renew = certs.add_subcommand("renew", "extend certificates, which keep their names, roles, hosts and keys", _renew)
     renew.add_argument("names", nargs="*", metavar="NAME", help="a name that trizone certs list shows (default: all)")
@@ -78,7 +89,7 @@ def define_certs(certs: Parser) -> None:
         type=folder_path,
         default=Path("certs"),
         metavar="DIR",
-        help="use the authority in this folder, and replace the files there",
+        help="use the authority in this folder, and replace the files there (default: %(default)s)",
     )
     renew.add_argument(
         "--days", type=days, metavar="N", help="make them valid for this many days (default: as many as before)"

@@ -16,9 +16,15 @@ def define_cluster(cluster: Parser) -> None:
     _add_generate(cluster)
     init = cluster.add_subcommand("init", "write a settings file with a new cluster's id and join token", _init)
     init.add_argument(
-        "--file", type=Path, default=Path("cluster.toml"), metavar="FILE", help="write the settings to this file"
+        "--file",
+        type=Path,
+        default=Path("cluster.toml"),
+        metavar="FILE",
+        help="write the settings to this file (default: %(default)s)",
     )
-    init.add_argument("--region", type=region_name, default="us-east-1", help="give the cluster this region")
+    init.add_argument(
+        "--region", type=region_name, default="us-east-1", help="give the cluster this region (default: %(default)s)"
+    )
     init.add_argument("--admin", action="store_true", help="also make a first user (admin.toml) and access-keys.key")
     init.add_argument("--keep", action="store_true", help="do nothing if the file is there already")
     fork = cluster.add_subcommand("fork", "give a stopped copy of a cluster on servers its own identity", _fork)
@@ -43,7 +49,7 @@ def _add_generate(cluster: Parser) -> None:
         action="extend",
         default=[],
         metavar="NODE",
-        help="confirm that these nodes, which FILE no longer has, are removed (default: none)",
+        help="confirm that these nodes, which FILE no longer has, are removed (repeatable; default: none)",
     )
 
 
@@ -59,7 +65,10 @@ def _add_recover(cluster: Parser) -> None:
         "nodes", nargs="*", metavar="NODE", help="a lost node's name or id (default: show the last recovery)"
     )
     recover.add_argument(
-        "--zone", action="append", default=[], help="give up all nodes of this zone; may be repeated (default: none)"
+        "--zone",
+        action="append",
+        default=[],
+        help="give up all nodes of this zone (repeatable; default: none)",
     )
     recover.add_argument(
         "--unsafe", action="store_true", help="go ahead: the lost nodes are off, and acknowledged writes may be lost"
@@ -93,7 +102,11 @@ def _add_upgrade(cluster: Parser) -> None:
         help="keep the feature level, or let it rise for good (default: show the state)",
     )
     upgrade.add_argument(
-        "--wait", type=duration, default=60, metavar="SECONDS", help="wait this long for the level to rise after finish"
+        "--wait",
+        type=duration,
+        default=60,
+        metavar="SECONDS",
+        help="wait this long for the level to rise after finish (default: %(default)s)",
     )
     upgrade.add_argument("--json", action="store_true", help="print the state as JSON")
     add_target(upgrade)

@@ -9,7 +9,7 @@ from trizone.errors import CommandError, explaining_os_errors
 from trizone.operator_tools.servers.folder import ServersFolder
 from trizone.operator_tools.servers.servers_file import ServersFile
 from trizone.toolkit.terminal.progress import warn
-from trizone.toolkit.terminal.text import print_table
+from trizone.toolkit.terminal.tables import print_table
 
 
 def generate(path: Path, directory: Path | None, decommissioned: list[str]) -> None:

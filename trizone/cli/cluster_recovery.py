@@ -19,7 +19,8 @@ from trizone.toolkit.client import client_for
 from trizone.toolkit.client.cluster_client import ClusterClient, process_addresses
 from trizone.toolkit.client.operator_access import operator_transport
 from trizone.toolkit.client.router_client import client_error
-from trizone.toolkit.terminal.text import counted, print_table, printable
+from trizone.toolkit.terminal.tables import print_table
+from trizone.toolkit.terminal.text import counted, printable
 
 WIDTH: Final = 120
 LINES_SHOWN: Final = 20

@@ -39,7 +39,7 @@ def define_logs(logs: Parser) -> None:
         type=number_between(0, sys.maxsize),
         default=100,
         metavar="N",
-        help="show this many of the last lines",
+        help="show this many of the last lines (default: %(default)s)",
     )
     add_target(logs, config="a settings file in its data directory")
     logs.set_defaults(run=_logs)
@@ -55,7 +55,7 @@ def define_reset(reset: Parser) -> None:
 def define_clock(clock: Parser) -> None:
     """Define `trizone clock`."""
     advance = clock.add_subcommand(
-        "advance", "move the clock forward, and wait until items have expired and streams are trimmed", _advance
+        "advance", "move the clock forward, and wait for items to expire and streams to be trimmed", _advance
     )
     advance.add_argument(
         "seconds", type=duration, metavar="TIME", help="a number of seconds, or a time such as 15m, 2h or 30d"

@@ -12,7 +12,8 @@ from trizone.cluster.faults.model import DEFAULT_SECONDS, KINDS, REQUEST_KINDS, 
 from trizone.errors import ClientError, CommandError
 from trizone.toolkit.client.target import add_target, parse_endpoint
 from trizone.toolkit.terminal.arguments import Parser, number_between
-from trizone.toolkit.terminal.text import counted, print_table, printable
+from trizone.toolkit.terminal.tables import print_table
+from trizone.toolkit.terminal.text import counted, printable
 
 if TYPE_CHECKING:
     from trizone.toolkit.client.router_client import RouterClient
@@ -40,7 +41,7 @@ _OPTIONS: dict[str, dict[str, Any]] = {
 def define_fault(fault: Parser) -> None:
     """Define `trizone fault`."""
     adding = fault.add_subcommand("add", "set a fault", None)
-    kinds = adding.add_subparsers(dest="kind", required=True, metavar="FAULT", prog=adding.prog)
+    kinds = adding.add_subparsers(dest="kind", required=True, metavar="FAULT")
     for name, kind in KINDS.items():
         add = kinds.add_parser(name, help=kind.summary, description=kind.summary)
         # `kind.either` lists options of which exactly one must be given.
@@ -49,7 +50,10 @@ def define_fault(fault: Parser) -> None:
             if option == "seconds":
                 end = add.add_mutually_exclusive_group()
                 end.add_argument(
-                    "--seconds", type=float, default=DEFAULT_SECONDS, help="end the fault after this many seconds"
+                    "--seconds",
+                    type=float,
+                    default=DEFAULT_SECONDS,
+                    help="end the fault after this many seconds (default: %(default)g)",
                 )
                 end.add_argument(
                     "--forever",

@@ -8,7 +8,8 @@ from trizone.cli.report import print_json
 from trizone.cluster.catalog.jobs import Job
 from trizone.toolkit.client.status_model import Status
 from trizone.toolkit.client.work_status import WorkStatus
-from trizone.toolkit.terminal.text import GREEN, RED, YELLOW, Styled, print_table, progress_bar
+from trizone.toolkit.terminal.tables import GREEN, RED, YELLOW, Styled, print_table
+from trizone.toolkit.terminal.text import progress_bar
 
 ENDED_SHOWN = 10
 WATCH_INTERVAL_S = 1.0

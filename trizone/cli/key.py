@@ -34,7 +34,7 @@ from trizone.errors import CommandError
 from trizone.toolkit.client.target import Endpoint, SettingsFiles, add_target, locate, needs_settings
 from trizone.toolkit.local.data_directory import REGIONS_FILE, clusters_in, write_json
 from trizone.toolkit.terminal.arguments import Parser
-from trizone.toolkit.terminal.text import print_table
+from trizone.toolkit.terminal.tables import print_table
 
 VERSIONS_FILE = "key-versions.json"
 """The file in a data directory that lists a hash of each key version that the key file is known to have had."""

@@ -38,7 +38,9 @@ def _add_maintenance(node: Parser) -> None:
     can_stop.add_argument(
         "nodes", nargs="+", metavar="NODE", help="a storage node or auto-admin, as the status names it"
     )
-    can_stop.add_argument("--wait", type=duration, default=0, metavar="SECONDS", help="wait this long for a yes")
+    can_stop.add_argument(
+        "--wait", type=duration, default=0, metavar="SECONDS", help="wait this long for a yes (default: %(default)s)"
+    )
     can_stop.add_argument("--json", action="store_true", help="print the result as JSON")
     add_target(can_stop)
     leave = node.add_subcommand(
@@ -46,7 +48,11 @@ def _add_maintenance(node: Parser) -> None:
     )
     leave.add_argument("nodes", nargs="+", metavar="NODE", help="a node's name or id")
     leave.add_argument(
-        "--timeout", type=duration, default=86_400, metavar="SECONDS", help="stop waiting for the drain after this time"
+        "--timeout",
+        type=duration,
+        default=86_400,
+        metavar="SECONDS",
+        help="stop waiting for the drain after this time (default: %(default)s)",
     )
     add_target(leave)
 
@@ -73,21 +79,21 @@ def _add_recover(node: Parser) -> None:
         type=folder_path,
         metavar="DIR",
         default=DATA_DEFAULT,
-        help="find the node in this data directory of trizone up",
+        help="find the node in this data directory of trizone up (default: %(default)s)",
     )
     recover.add_argument(
         "--config",
         metavar="FILE",
         action="append",
         default=[],
-        help="find the node by this settings file instead (default: none)",
+        help="find the node by this settings file instead (repeatable; default: none)",
     )
     recover.add_argument(
         "--partition",
         metavar="PARTITION=REPLICA",
         action="append",
         default=[],
-        help="continue this partition with this replica alone (default: only show what the node holds)",
+        help="continue this partition with this replica alone (repeatable; default: only show what the node holds)",
     )
     recover.add_argument(
         "--accept-loss",

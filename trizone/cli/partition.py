@@ -19,7 +19,7 @@ def define_partition(partition: Parser) -> None:
         metavar="KEY",
         action="append",
         help="split before this partition key, or whole key in JSON; a second --at is the sort key "
-        "(default: the middle)",
+        "(repeatable; default: the middle)",
     )
     split.add_argument(
         "--partition",

@@ -17,7 +17,8 @@ from trizone.dynamo.link_states import ACCEPT_COMMAND
 from trizone.toolkit.client import client_for
 from trizone.toolkit.client.target import add_target, parse_endpoint
 from trizone.toolkit.terminal.arguments import Parser
-from trizone.toolkit.terminal.text import RED, Styled, print_table, printable
+from trizone.toolkit.terminal.tables import RED, Styled, print_table
+from trizone.toolkit.terminal.text import printable
 
 _MEMBERS = ("items_here", "items_there", "ranges", "differing", "mended_here", "mended_there", "error")
 
@@ -49,7 +50,7 @@ def define_regions(regions: Parser) -> None:
     rejoin = regions.add_subcommand("rejoin", "join the regions of a dissolved global table again", _rejoin)
     rejoin.add_argument("table", help="the global table's name")
     accept = regions.add_subcommand(
-        "accept-loss", "let a restored region update items that may be old, without waiting for the others", _accept
+        "accept-loss", "let a restored region update items that may be old, without awaiting others", _accept
     )
     accept.add_argument("restored", metavar="region", help="the region that was restored or copied")
     add_target(accept, config="a replicator's settings")

@@ -32,7 +32,8 @@ from trizone.toolkit.client.status_model import (
 )
 from trizone.toolkit.client.window_status import describe_windows
 from trizone.toolkit.client.work_status import WORK_NAMED, describe_work
-from trizone.toolkit.terminal.text import GREEN, RED, YELLOW, Styled, counted, print_table, print_wrapped, printable
+from trizone.toolkit.terminal.tables import GREEN, RED, YELLOW, Styled, print_table, print_wrapped
+from trizone.toolkit.terminal.text import counted, printable
 
 COLOURS = {
     **dict.fromkeys(("ok", "up", "live", "leader", "follower"), GREEN),

@@ -10,7 +10,7 @@ from trizone.errors import CommandError
 from trizone.scenario.definition import read_scenario, shipped
 from trizone.toolkit.client.target import parse_endpoint
 from trizone.toolkit.terminal.arguments import Parser, port_number
-from trizone.toolkit.terminal.text import print_table
+from trizone.toolkit.terminal.tables import print_table
 
 
 def define_scenario(scenario: Parser) -> None:
@@ -39,14 +39,17 @@ def define_scenario(scenario: Parser) -> None:
         "--json", type=Path, metavar="FILE", help="also write the report as JSON to this file (default: none)"
     )
     run.add_argument(
-        "--port", type=port_number, default=0, help="serve the program's endpoint at this port; 0 takes a free one"
+        "--port",
+        type=port_number,
+        default=0,
+        help="serve the program's endpoint at this port; 0 takes a free one (default: %(default)s)",
     )
     run.add_argument("--dynamodb-only", action="store_true", help="leave the endpoints of other AWS services alone")
 
     scenario.add_subcommand("list", "list the shipped scenarios", _list)
 
     show = scenario.add_subcommand("show", "print a shipped scenario, to start your own from", _show)
-    show.add_argument("name", choices=shipped(), help="the scenario's name")
+    show.add_argument("name", choices=shipped(), metavar="NAME", help="the scenario's name (one of: %(choices)s)")
 
 
 def _run(arguments: argparse.Namespace) -> int:

@@ -16,7 +16,7 @@ def define_service(service: Parser) -> None:
         metavar="FILE",
         action="append",
         default=[],
-        help="read settings from this TOML file; later files override earlier ones (default: none)",
+        help="read settings from this TOML file; later files override earlier ones (repeatable; default: none)",
     )
     service.set_defaults(run=run_service)
 

@@ -29,7 +29,7 @@ def define_support_bundle(command: Parser) -> None:
         type=positive_number(3_600),
         default=TIMEOUT_DEFAULT_S,
         metavar="SECONDS",
-        help="wait at most this long for all processes together",
+        help="wait at most this long for all processes together (default: %(default)s)",
     )
     add_target(command, url=parse_endpoint)
     command.set_defaults(run=_write)

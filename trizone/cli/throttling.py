@@ -12,7 +12,7 @@ from trizone.errors import CommandError
 from trizone.toolkit.client import client_for
 from trizone.toolkit.client.target import add_target
 from trizone.toolkit.terminal.arguments import Parser
-from trizone.toolkit.terminal.text import print_table
+from trizone.toolkit.terminal.tables import print_table
 
 if TYPE_CHECKING:
     from trizone.cluster.monitoring.hot_keys import HotKey, HotKeys

@@ -39,7 +39,11 @@ READY_SOCKET = "\0trizone-container-ready"
 
 def define_up(up: Parser) -> None:
     """Define `trizone up`."""
-    up.add_argument("--host", default=HOST, help="listen on this IPv4 address; any but loopback needs --auth enforce")
+    up.add_argument(
+        "--host",
+        default=HOST,
+        help="listen on this IPv4 address; any but loopback needs --auth enforce (default: %(default)s)",
+    )
     up.add_argument(
         "--detach", "-d", action="store_true", help="return when the cluster is ready, and leave it running"
     )
@@ -56,7 +60,12 @@ def define_container(container: Parser) -> None:
 def define_run(run: Parser) -> None:
     """Define `trizone run`."""
     run.add_argument("--isolate", action="store_true", help=ISOLATE_HELP)
-    run.add_argument("--port", type=port_number, default=0, help="serve the endpoint at this port; 0 takes a free one")
+    run.add_argument(
+        "--port",
+        type=port_number,
+        default=0,
+        help="serve the endpoint at this port; 0 takes a free one (default: %(default)s)",
+    )
     run.add_argument(
         "--region",
         type=region_name,
@@ -73,7 +82,7 @@ def define_run(run: Parser) -> None:
         action="append",
         default=[],
         metavar="NAME=VALUE",
-        help="change a setting of the server (default: none)",
+        help="change a setting of the server (repeatable; default: none)",
     )
     run.add_argument(
         "--pytest",
@@ -115,7 +124,7 @@ def define_run(run: Parser) -> None:
         action="append",
         default=[],
         metavar="KIND@SITE",
-        help="check only this kind of bug or this call site (default: all)",
+        help="check only this kind of bug or this call site (repeatable; default: all)",
     )
     run.add_argument("program", nargs=argparse.REMAINDER, metavar="-- COMMAND", help="the command and its arguments")
     run.set_defaults(run=_run_program)
@@ -124,7 +133,12 @@ def define_run(run: Parser) -> None:
 def _add_options(up: Parser) -> None:
     """Add the options that `trizone up` and `trizone container` share."""
     add = up.add_argument
-    add("--port", type=port_number, default=8000, help="serve the endpoint at this port; 0 takes a free one")
+    add(
+        "--port",
+        type=port_number,
+        default=8000,
+        help="serve the endpoint at this port; 0 takes a free one (default: %(default)s)",
+    )
     add("--data", type=folder_path, metavar="DIR", help="keep the cluster's data in this folder (default: ./data)")
     add("--ephemeral", action="store_true", help="delete all data at the end, and keep it in memory if there is room")
     add("--single-process", action="store_true", help="run a test server, which starts quickly and keeps no data")
@@ -145,7 +159,8 @@ def _add_options(up: Parser) -> None:
         action="append",
         default=[],
         metavar="NAME=VALUE",
-        help="apply a setting to all processes that have it; see 'trizone manual configuration' (default: none)",
+        help="apply a setting to all processes that have it; see 'trizone manual configuration' "
+        "(repeatable; default: none)",
     )
     add("--console", action="store_true", help="also serve the web console, for this machine's browsers")
     add_console_port(up)
@@ -192,14 +207,15 @@ def _add_layout_options(up: Parser) -> None:
         type=int,
         choices=(1, 3),
         metavar="N",
-        help="run this many members of the control plane; a later start may add more (default: as before, or 1)",
+        help="run this many members of the control plane; a later start may add more "
+        "(one of: %(choices)s; default: as before, or 1)",
     )
     add(
         "--routers",
         type=number_between(1, ROUTERS_MAX),
         default=1,
         metavar="N",
-        help="run this many routers, which share the endpoint's port",
+        help="run this many routers, which share the endpoint's port (default: %(default)s)",
     )
     add("--region", type=region_name, help="give a new cluster this region (default: us-east-1)")
     add(
@@ -219,7 +235,7 @@ def _add_layout_options(up: Parser) -> None:
         type=number_between(3, 86_400),
         default=300,
         metavar="SECONDS",
-        help="replace a storage node that has been silent for this long",
+        help="replace a storage node that has been silent for this long (default: %(default)s)",
     )
     add(
         "--partition-bytes",

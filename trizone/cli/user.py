@@ -59,7 +59,11 @@ def define_user(user: Parser) -> None:
     command(user, "delete", _delete, "delete a user", "name")
     session = command(user, "session", _session, "create temporary credentials for a user", "name")
     session.add_argument(
-        "--hours", type=_HOURS, default=1.0, metavar="N", help="make the credentials valid for this many hours"
+        "--hours",
+        type=_HOURS,
+        default=1.0,
+        metavar="N",
+        help="make the credentials valid for this many hours (default: %(default)g)",
     )
 
     keys = user.add_subcommand("key", "manage a user's access keys", None)

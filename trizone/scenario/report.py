@@ -13,7 +13,8 @@ from trizone.scenario.checks import ScenarioCheck
 from trizone.scenario.chronicle import Chronicle
 from trizone.scenario.traffic import TrafficInterval
 from trizone.toolkit.local.output_files import write_output
-from trizone.toolkit.terminal.text import print_table, printable
+from trizone.toolkit.terminal.tables import print_table
+from trizone.toolkit.terminal.text import printable
 
 CHECK_COLUMNS = ("result", "expected", "observed")
 _STYLE = """

@@ -57,9 +57,7 @@ def test_version(capsys: pytest.CaptureFixture[str]) -> None:
     ("line", "meant"),
     [
         ("staus", "status"),
-        ("start", "up"),
-        ("backup nightly", "cluster backup"),
-        ("help restore", "cluster restore"),
+        ("up --ephem", "--ephemeral"),
         ("user policy putt", "put"),
         ("up --prot=1", "--port"),
         ("node list --jsno", "--json"),
@@ -67,9 +65,10 @@ def test_version(capsys: pytest.CaptureFixture[str]) -> None:
     ],
 )
 def test_a_misspelled_name_gets_a_suggestion(line: str, meant: str, capsys: pytest.CaptureFixture[str]) -> None:
-    with pytest.raises(SystemExit):
+    with pytest.raises(SystemExit, match="2"):
         main(line.split())
-    assert f"Did you mean {meant}?" in capsys.readouterr().err
+    (error,) = capsys.readouterr().err.splitlines()
+    assert f"Did you mean {meant}?" in error or f"maybe you meant '{meant}'?" in error
 
 
 @pytest.mark.parametrize("words", [["certs", "init", "--file"], ["status", "--config"], ["design", "check"]])

@@ -10,7 +10,7 @@ import pytest
 
 from tests.support.programs import require
 from trizone.__main__ import main, parser
-from trizone.toolkit.terminal.help_page import EXAMPLES_MAX, examples_of, explanation
+from trizone.toolkit.terminal.arguments import EXAMPLES_MAX, examples_of
 
 TOP = parser()
 COMMANDS = list(TOP.walk())
@@ -20,7 +20,7 @@ FRAGMENT = re.compile(r"\W|\w+:|(a|an|the|its|of|or|for|as|in|per|that|such|with
 
 def is_phrase(text):
     """Whether it has three words and begins as an instruction does."""
-    text = re.sub("^only (?=show|read)", "", (text or "").partition(" (default: ")[0])
+    text = re.sub("^only (?=show|read)", "", (text or "").partition(" (")[0])
     return len(text.split()) >= 3 and not FRAGMENT.match(text)
 
 
@@ -39,7 +39,7 @@ def test_every_command_has_a_summary_and_an_example():
 def test_every_example_parses_and_is_shown():
     shown = {example for each in COMMANDS for example in examples_of(each.prog)[:EXAMPLES_MAX]}
     for example in examples_of("trizone"):
-        assert callable(TOP.parse_args(shlex.split(example.line.partition(" > ")[0])[1:]).run)
+        assert callable(TOP.parse_args(shlex.split(example.partition("  # ")[0].partition(" > ")[0])[1:]).run)
         assert example in shown
 
 
@@ -60,19 +60,26 @@ def test_every_option_gives_its_default():
     assert not [
         (command.prog, each.dest)
         for command, each in ARGUMENTS
-        if needs_default(command, each) and "default: " not in explanation(each)
+        if needs_default(command, each) and "default: " not in each.help
     ]
+
+
+def test_every_argument_gives_its_choices_and_whether_it_may_be_repeated():
+    choosing = [each for _, each in ARGUMENTS if each.choices and each.metavar]
+    repeatable = [each for _, each in ARGUMENTS if isinstance(each, argparse._AppendAction)]
+    assert not [each.dest for each in choosing if "%(choices)s" not in each.help]
+    assert not [each.dest for each in repeatable if "repeatable" not in each.help]
 
 
 def test_no_required_argument_claims_a_default():
     needed = [(command, each) for command, each in ARGUMENTS if each.required and each.nargs not in ("*", "...")]
-    assert not [(command.prog, each.dest) for command, each in needed if "default: " in explanation(each)]
+    assert not [(command.prog, each.dest) for command, each in needed if "default: " in each.help]
 
 
 def test_pages_fit_the_terminal_and_name_every_option_and_subcommand(monkeypatch):
     monkeypatch.setenv("COLUMNS", "80")
     for command in COMMANDS:
-        page, examples = command.format_help().split("\nExamples:\n")
+        page, examples = command.format_help().split("\nexamples:\n")
         assert max(map(len, page.splitlines())) <= 80
         assert {*command._option_string_actions, *command.commands} <= set(re.findall(r"[\w-]+", page))
         assert f"  {command.prog}" in examples
@@ -85,11 +92,11 @@ def test_the_help_command_prints_the_page_of_the_option(words, capsys):
     with pytest.raises(SystemExit):
         main([*words.split(), "--help"])
     assert page == capsys.readouterr().out
-    assert f"Usage:\n  trizone {words}" in page
+    assert f"usage: trizone {words}" in page
 
 
 @pytest.mark.parametrize(
-    ("words", "said"), [("stauts", "mean status?"), ("table rm", "mean delete?"), ("run x", "'x'")]
+    ("words", "said"), [("stauts", "mean status?"), ("table delte", "mean delete?"), ("run x", "'x'")]
 )
 def test_help_for_an_unknown_command_is_an_error(words, said, capsys):
     with pytest.raises(SystemExit, match="2"):
@@ -128,3 +135,10 @@ def test_completion_names_its_missing_library(monkeypatch, capsys):
     monkeypatch.setitem(sys.modules, "shtab", None)
     assert main(["completion", "bash"]) == 2
     assert "pip install 'shtab>=" in capsys.readouterr().err
+
+
+def test_a_command_is_the_same_when_the_others_are_left_out():
+    for name, command in TOP.commands.items():
+        assert parser(name).commands[name].format_help() == command.format_help()
+    assert "fault" not in parser("router").commands.keys() | parser("status").commands.keys()
+    assert parser("--help").format_help() == TOP.format_help()

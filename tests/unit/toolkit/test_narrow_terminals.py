@@ -1,10 +1,12 @@
 """Tables and prose in terminals of several widths, and in a pipe."""
 
+import subprocess
 import sys
 
 import pytest
 
-from trizone.toolkit.terminal.text import print_table, print_wrapped
+from trizone.toolkit.terminal.progress import replace_line
+from trizone.toolkit.terminal.tables import print_table, print_wrapped
 
 COLUMNS = ("name", "metrics", "role", "note")
 ROW = ("node-1", "127.0.0.1:9000", "storagenode", "missing on three nodes of the second zone")
@@ -53,3 +55,25 @@ def test_a_pipe_gets_whole_lines(printed):
 def test_a_command_stays_on_one_line(printed, command):
     lines = printed(lambda: print_wrapped(f"Start it again, or run {command}. Then wait for it.", "  "), 30)
     assert lines == ["  Start it again, or run", f"  {command}.", "  Then wait for it."]
+
+
+def test_cells_are_measured_as_a_terminal_shows_them_and_stay_literal(printed):
+    rows = [("订单", "[bold]a[/]"), ("cafe\u0301", ":smile:"), ("\x1b[2J", "c")]
+    assert printed(lambda: print_table(("name", "note"), rows), 80) == [
+        "name     note",
+        "订单     [bold]a[/]",
+        "cafe\u0301     :smile:",
+        "\\x1b[2J  c",
+    ]
+
+
+def test_a_status_is_cut_to_one_line(capsys, monkeypatch):
+    monkeypatch.setenv("COLUMNS", "9")
+    monkeypatch.setattr(sys.stderr, "isatty", lambda: True)
+    replace_line("订单表格.csv")
+    assert capsys.readouterr().err == "\r\x1b[K订单表格"
+
+
+def test_a_command_without_wide_text_does_not_import_rich():
+    program = "import sys; from trizone.__main__ import main, parser; parser(); main(['help']); print(*sys.modules)"
+    assert "rich" not in subprocess.check_output([sys.executable, "-c", program], text=True).split()

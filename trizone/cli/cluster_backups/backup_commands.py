@@ -28,7 +28,8 @@ from trizone.operator_tools.backup.scheduled import ScheduledBackup, ScheduleOpt
 from trizone.toolkit.client import client_for
 from trizone.toolkit.client.cluster_client import ClusterClient
 from trizone.toolkit.terminal.progress import ProgressEvent, print_progress, print_progress_to_stderr, warn
-from trizone.toolkit.terminal.text import counted, print_table, printable
+from trizone.toolkit.terminal.tables import print_table
+from trizone.toolkit.terminal.text import counted, printable
 
 _FAILURES: Final[dict[State, str]] = {
     "failed": "could not be restored",

@@ -85,7 +85,7 @@ def define_archive(archive: Parser) -> None:
         metavar="NAME=VALUE",
         action="append",
         default=[],
-        help="apply a setting for reaching the archive, such as s3_endpoint (default: none)",
+        help="apply a setting for reaching the archive, such as s3_endpoint (repeatable; default: none)",
     )
     verify.add_argument("--json", action="store_true", help="print the result as JSON")
     add_target(verify, url=_endpoint)

@@ -27,7 +27,8 @@ from trizone.toolkit.client import client_for, connect
 from trizone.toolkit.client.cluster_client import ClusterClient
 from trizone.toolkit.client.target import DATA_DEFAULT, Endpoint, SettingsFiles
 from trizone.toolkit.terminal.progress import ProgressEvent, StatusLine, clear_progress, replace_line, warn
-from trizone.toolkit.terminal.text import GREEN, RED, Styled, counted, print_table, printable
+from trizone.toolkit.terminal.tables import GREEN, RED, Styled, print_table
+from trizone.toolkit.terminal.text import counted, printable
 
 TERMINAL_INTERVAL_S: Final = 0.2
 LOG_INTERVAL_S: Final = 5.0

@@ -26,7 +26,7 @@ def define_design(design: Parser) -> None:
         action="append",
         default=[],
         metavar="NAME",
-        help="read this live table instead of SOURCE (default: none)",
+        help="read this live table instead of SOURCE (repeatable; default: none)",
     )
     init.add_argument(
         "-o", "--output", type=Path, metavar="FILE", help="write the design to this file (default: standard output)"

@@ -10,7 +10,8 @@ from trizone.data_tools.design.findings import subject_of
 from trizone.data_tools.design.report import DesignReport, LoadResult
 from trizone.data_tools.design.usage import PARTITIONS, PartitionLoad, PatternUse, Units, figure
 from trizone.toolkit.terminal.sizes import size_text
-from trizone.toolkit.terminal.text import GREEN, RED, Styled, counted, print_table, printable
+from trizone.toolkit.terminal.tables import GREEN, RED, Styled, print_table
+from trizone.toolkit.terminal.text import counted, printable
 
 WIDTH = 120
 

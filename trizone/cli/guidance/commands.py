@@ -4,6 +4,7 @@ import argparse
 from collections.abc import Callable
 from functools import partial
 
+from trizone.cluster.runtime.text_files import closest
 from trizone.errors import CommandError
 from trizone.toolkit.terminal.arguments import Parser
 
@@ -26,7 +27,9 @@ def define_completion(build: ParserFactory, command: Parser) -> None:
 def _help(build: ParserFactory, arguments: argparse.Namespace) -> None:
     parser = build(arguments.words[0] if arguments.words else "--help")
     for word in arguments.words:
-        parser = parser.command(word)
+        if word not in parser.commands:
+            parser.error(f"there is no command {word!r}", closest(word, parser.commands))
+        parser = parser.commands[word]
     parser.print_help()
 
 
@@ -41,12 +44,11 @@ def _completion(build: ParserFactory, arguments: argparse.Namespace) -> None:
     top = build(None)
     paths = {"DIR": shtab.DIRECTORY} | dict.fromkeys(("FILE", "FOLDER", "SOURCE", "PROGRAM"), shtab.FILE)
     for command in top.walk():
-        for action in command._actions:
+        for action in command._actions:  # shtab reads this list too; argparse has no public one
             if action.metavar in paths:
                 vars(action)["complete"] = paths[action.metavar]
-    # After `trizone help`, complete the name of one command.
-    for action in top.command("help")._get_positional_actions():
-        action.choices = list(top.commands)
-        action.nargs = None
-        action.help = "command"
+            elif action.dest == "words" and command is top.commands["help"]:  # complete the name of one command
+                action.choices = list(top.commands)
+                action.nargs = None
+                action.help = "command"
     print(shtab.complete(top, arguments.shell))

@@ -25,7 +25,12 @@ def define_sql(sql: Parser) -> None:
 def define_demo(demo: Parser) -> None:
     """Define `trizone demo`."""
     _add_shared_options(demo)
-    demo.add_argument("--port", type=port_number, default=0, help="serve the endpoint at this port; 0 takes a free one")
+    demo.add_argument(
+        "--port",
+        type=port_number,
+        default=0,
+        help="serve the endpoint at this port; 0 takes a free one (default: %(default)s)",
+    )
     demo.set_defaults(run=_demo)
 
 
@@ -41,7 +46,7 @@ def _add_shared_options(command: Parser) -> None:
         "-e",
         action="append",
         metavar="STATEMENTS",
-        help="run these statements and exit (default: read them from the terminal or a pipe)",
+        help="run these statements and exit (repeatable; default: read them from the terminal or a pipe)",
     )
     output = command.add_mutually_exclusive_group()
     output.add_argument(

@@ -1,7 +1,6 @@
 """Arranges items as lines for a terminal: a table if that fits its width, else one block for each item. Pure."""
 
 import re
-import unicodedata
 from collections.abc import Sequence
 from typing import Final
 
@@ -9,6 +8,7 @@ from trizone.console.model.cells import escape_invisible
 from trizone.console.model.values import CELL_LENGTH_MAX, value_text
 from trizone.dynamo.values import AttributeValue, Item
 from trizone.formats.plain_json import plain_text
+from trizone.toolkit.terminal.cells import padding, width_of
 
 _GAP: Final = "  "
 _NAME_WIDTH_MAX: Final = 30
@@ -39,14 +39,6 @@ def cell_text(value: AttributeValue) -> str:
     return value_text(value)
 
 
-def width_of(text: str) -> int:
-    """Return how many columns of a terminal the text takes."""
-    if text.isascii():
-        return len(text)
-    visible = (each for each in text if unicodedata.category(each) not in ("Mn", "Me", "Cf"))
-    return sum(2 if unicodedata.east_asian_width(each) in "WF" else 1 for each in visible)
-
-
 def _table(items: Sequence[Item], names: Sequence[str]) -> list[str]:
     """Return a heading, a rule and one line for each item. Columns of numbers are aligned to the right."""
     columns = []
@@ -74,5 +66,4 @@ def _heading(name: str) -> str:
 
 
 def _padded(text: str, width: int, *, on_left: bool) -> str:
-    padding = " " * (width - width_of(text))
-    return padding + text if on_left else text + padding
+    return padding(text, width) + text if on_left else text + padding(text, width)

@@ -14,13 +14,14 @@ from typing import Final
 
 import orjson
 
-from trizone.cli.shell.layout import lines_of, width_of
+from trizone.cli.shell.layout import lines_of
 from trizone.console.model.cells import escape_invisible
 from trizone.dynamo.values import Item
 from trizone.errors import CommandError
 from trizone.formats import typed_csv
 from trizone.formats.plain_json import plain_text
 from trizone.formats.rows import is_change
+from trizone.toolkit.terminal.cells import width_of
 from trizone.toolkit.terminal.progress import warn
 
 CSV_COLUMNS_MAX: Final = 16_384

@@ -21,7 +21,8 @@ from trizone.toolkit.client.destination import server_kind
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.client.target import Endpoint
 from trizone.toolkit.terminal.progress import warn
-from trizone.toolkit.terminal.text import confirm_loss, print_wrapped, printable
+from trizone.toolkit.terminal.tables import print_wrapped
+from trizone.toolkit.terminal.text import confirm_loss, printable
 
 IDLE_S = 1.0
 """After a longer pause the connection is renewed. A server may have closed it, and a write is not sent twice."""

@@ -23,8 +23,10 @@ from trizone.toolkit.client import client_for
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.client.stack_plans import NAME_ADVICE, PlannedChange, ProposedChanges
 from trizone.toolkit.client.stacks import ItemsAtRiskError, StackClient, StackSource
+from trizone.toolkit.terminal.cells import padding, width_of
 from trizone.toolkit.terminal.progress import print_progress_to_stderr
-from trizone.toolkit.terminal.text import DELETE_ADVICE, confirm_loss, counted, print_table, printable
+from trizone.toolkit.terminal.tables import print_table
+from trizone.toolkit.terminal.text import DELETE_ADVICE, confirm_loss, counted, printable
 
 
 def deploy(arguments: argparse.Namespace) -> None:
@@ -149,9 +151,10 @@ def show_plan(proposed: ProposedChanges, report: Callable[[str], None]) -> None:
     report(f"Plan for the stack {proposed.name}: {counted(len(changes), 'change') if changes else 'no changes'}.")
     rows = [(each.action, each.logical_id, each.type, _details(each)) for each in changes]
     rows += [("skip", name, kind, "") for name, kind in proposed.skipped.items()]
-    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    for row in rows:
-        cells = "  ".join(map(str.ljust, row, widths))
+    texts = [[printable(cell) for cell in row] for row in rows]
+    widths = [max(map(width_of, column)) for column in zip(*texts, strict=True)]
+    for row in texts:
+        cells = "  ".join(cell + padding(cell, width) for cell, width in zip(row, widths, strict=True))
         report(f"  {cells}".rstrip())
     for warning in proposed.warnings:
         report(f"Warning: {warning}")

@@ -55,7 +55,7 @@ def add_template_options(command: argparse.ArgumentParser, *, adopts: bool = Fal
         action="append",
         default=[],
         metavar="KEY=VALUE",
-        help="set a parameter of the template (default: the template's own values)",
+        help="set a parameter of the template (repeatable; default: the template's own values)",
     )
     add("--stage", help="use this stage of a Serverless service (default: its own, or dev)")
     add("--cdk-stack", metavar="ID", help="take this stack from cdk.out (default: the only one)")

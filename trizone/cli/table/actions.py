@@ -16,7 +16,8 @@ from trizone.errors import CommandError
 from trizone.toolkit.client import client_for
 from trizone.toolkit.client.destination import server_kind
 from trizone.toolkit.client.router_client import RouterClient
-from trizone.toolkit.terminal.text import confirm_loss, print_table, printable
+from trizone.toolkit.terminal.tables import print_table
+from trizone.toolkit.terminal.text import confirm_loss, printable
 
 INDEX_KINDS = {"GlobalSecondaryIndexes": "global", "LocalSecondaryIndexes": "local", "VectorIndexes": "vector"}
 

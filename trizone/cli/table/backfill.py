@@ -4,7 +4,6 @@ A backfill changes every item of a live table. `trizone.data_tools.backfill` doe
 """
 
 import argparse
-import shutil
 import signal
 import sys
 import time
@@ -144,7 +143,7 @@ def _access(arguments: argparse.Namespace) -> tuple[Endpoint, Identity, dict[str
 
 
 class _ProgressPrinter:
-    """A progress callback that cuts a status to the terminal's width, or without a terminal logs one at intervals."""
+    """A progress callback that shows a status in place on a terminal, and otherwise logs one at intervals."""
 
     def __init__(self) -> None:
         self._logged = time.monotonic()
@@ -154,7 +153,7 @@ class _ProgressPrinter:
         if event.kind != "status":
             print_progress(event)
         elif sys.stderr.isatty():
-            replace_line(text[: shutil.get_terminal_size().columns - 1])
+            replace_line(text)
         elif text and time.monotonic() - self._logged >= LOG_INTERVAL_S:
             self._logged = time.monotonic()
             warn(text)

@@ -24,13 +24,13 @@ def add_backfill_commands(table: Parser) -> None:
         "--set",
         action="append",
         metavar="NAME=TEMPLATE",
-        help="set a string attribute from a template, such as 'Sort={Status}#{Date}' (default: none)",
+        help="set a string attribute from a template, such as 'Sort={Status}#{Date}' (repeatable; default: none)",
     )
     add(
         "--set-json",
         action="append",
         metavar="NAME=JSON",
-        help="set an attribute to a value of any type, such as Points=0 (default: none)",
+        help="set an attribute to a value of any type, such as Points=0 (repeatable; default: none)",
     )
     add("--if-missing", action="store_true", help="set only the attributes that an item lacks, and replace no value")
     add("--allow-removal", action="store_true", help="let the function remove attributes")
@@ -60,7 +60,7 @@ def add_backfill_commands(table: Parser) -> None:
         type=number_between(1, SEGMENTS_MAX),
         default=8,
         metavar="N",
-        help="run this many scans in parallel",
+        help="run this many scans in parallel (default: %(default)s)",
     )
     _add_limits_and_target(command)
 
@@ -90,7 +90,13 @@ def _add_limits_and_target(command: Parser) -> None:
         metavar="N",
         help="use at most this many read units per second (default: as many as --write-units)",
     )
-    add("--writers", type=number_between(1, 256), default=16, metavar="N", help="run this many writes in parallel")
+    add(
+        "--writers",
+        type=number_between(1, 256),
+        default=16,
+        metavar="N",
+        help="run this many writes in parallel (default: %(default)s)",
+    )
     add(
         "--region",
         type=region_name,

@@ -20,7 +20,12 @@ def add_file_commands(table: Parser) -> None:
     export.add_argument(
         "folder", type=_export_folder, metavar="FOLDER", help="the folder to write, in the layout of a DynamoDB export"
     )
-    export.add_argument("--format", choices=("json", "ion"), default="json", help="write the data files in this format")
+    export.add_argument(
+        "--format",
+        choices=("json", "ion"),
+        default="json",
+        help="write the data files in this format (default: %(default)s)",
+    )
     add_target(export, url=parse_endpoint)
 
     load = table.add_subcommand(

@@ -32,7 +32,7 @@ _MAPPING_OPTIONS: dict[str, dict[str, Any]] = {
         "dest": "filters",
         "action": "append",
         "metavar": "JSON",
-        "help": "pass only records that match one of these patterns (default: all records)",
+        "help": "pass only records that match one of these patterns (repeatable; default: all records)",
     },
     "--retries": {
         "type": number_between(-1, 10_000),
@@ -122,7 +122,7 @@ def _add_run(run: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="DIR",
-        help="add this folder or zip file as a layer, in place of /opt (default: none)",
+        help="add this folder or zip file as a layer, in place of /opt (repeatable; default: none)",
     )
     add(
         "--runtime",
@@ -141,7 +141,7 @@ def _add_run(run: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="NAME=VALUE",
-        help="set an environment variable for the handler (default: none)",
+        help="set an environment variable for the handler (repeatable; default: none)",
     )
     add(
         "--concurrency",

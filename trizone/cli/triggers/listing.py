@@ -15,7 +15,7 @@ from trizone.errors import CommandError
 from trizone.testing.handlers.attachment import function_of, table_of
 from trizone.toolkit.client import client_for
 from trizone.toolkit.client.mappings import MappingClient
-from trizone.toolkit.terminal.text import RED, YELLOW, Styled, print_table
+from trizone.toolkit.terminal.tables import RED, YELLOW, Styled, print_table
 
 
 def list_mappings(arguments: argparse.Namespace) -> None:

@@ -116,7 +116,7 @@ _OPTION_HELP: Final[Mapping[str, str]] = {
     "table": "affect this table (default: all)",
     "index": "affect this global secondary index (default: all)",
     "operation": "affect only this operation, such as PutItem (default: all on items)",
-    "key": "affect only this key (default: all)",
+    "key": "affect only this key; repeatable for a sort key (default: all)",
     "reason": "give this reason, such as AccountLimit or TableWriteKeyRangeThroughputExceeded "
     "(default: by the billing mode)",
     "items": "leave this many members of each batch unprocessed, or rows in each page (default: half)",
@@ -147,7 +147,7 @@ def _of_one_node(summary: str, *options: str, **own_help: str) -> FaultKind:
         either=("node", "table"),
         own_help={
             "index": "choose a leader of this global secondary index (default: the table)",
-            "key": "choose the leader of this key's partition (default: the node that leads most partitions)",
+            "key": "choose this key's leader; repeatable for a sort key (default: the node that leads most partitions)",
             **own_help,
         },
     )

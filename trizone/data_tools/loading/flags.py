@@ -58,8 +58,9 @@ def add_import_flags(load: argparse.ArgumentParser) -> None:
     load.add_argument(
         "--format",
         choices=_FORMATS,
+        metavar="FORMAT",
         help="read all files in this format; a warning suggests a dialect that may apply "
-        "(default: by their extensions)",
+        "(one of: %(choices)s; default: by their extensions)",
     )
     load.add_argument(
         "--delimiter", type=_delimiter, default="", help="split CSV at this character, or at tab (default: detected)"
@@ -69,17 +70,21 @@ def add_import_flags(load: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="COLUMN",
-        help="read this CSV column as numbers (default: none)",
+        help="read this CSV column as numbers (repeatable; default: none)",
     )
     load.add_argument(
         "--boolean",
         action="append",
         default=[],
         metavar="COLUMN",
-        help="read this column as true and false (default: none)",
+        help="read this column as true and false (repeatable; default: none)",
     )
     load.add_argument(
-        "--json", action="append", default=[], metavar="COLUMN", help="read this column as plain JSON (default: none)"
+        "--json",
+        action="append",
+        default=[],
+        metavar="COLUMN",
+        help="read this column as plain JSON (repeatable; default: none)",
     )
     load.add_argument(
         "--thousands",

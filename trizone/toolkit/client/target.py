@@ -65,11 +65,15 @@ def add_target(
     command.set_defaults(config=[], url=None)
     group = command.add_argument_group("choosing the cluster")
     group.add_argument(
-        "--data", type=folder_path, metavar="DIR", default=DATA_DEFAULT, help="use the cluster in this data directory"
+        "--data",
+        type=folder_path,
+        metavar="DIR",
+        default=DATA_DEFAULT,
+        help="use the cluster in this data directory (default: %(default)s)",
     )
     others = group.add_mutually_exclusive_group()
     others.add_argument("--port", type=number_between(1, 65_535), help="use the one at this local port instead")
-    others.add_argument("--config", metavar="FILE", action="append", help=f"find it by {config} instead")
+    others.add_argument("--config", metavar="FILE", action="append", help=f"find it by {config} instead (repeatable)")
     others.add_argument(
         "--endpoint", "--endpoint-url", type=parse_endpoint, metavar="URL", help="use the one at this endpoint instead"
     )

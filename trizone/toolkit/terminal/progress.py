@@ -4,12 +4,14 @@ An engine, such as an import or a restore, takes a `ProgressCallback` and prints
 `print_progress`; the console and `Cluster` pass their own.
 """
 
+import shutil
 import sys
 import time
 from collections.abc import Callable, Collection
 from typing import Final, Literal, NamedTuple
 
 from trizone.cluster.forecast import Forecast, outlook
+from trizone.toolkit.terminal.cells import cropped
 from trizone.toolkit.terminal.text import printable, progress_bar
 
 
@@ -89,6 +91,7 @@ def warn(text: str) -> None:
 
 
 def replace_line(text: str) -> None:
-    """Show the text in place of a terminal's last line."""
+    """Show the text in place of a terminal's last line. It is cut to fit, since a second line could not be erased."""
     if sys.stderr.isatty():
-        print(f"\r\x1b[K{text}", end="", file=sys.stderr, flush=True)
+        width = shutil.get_terminal_size().columns - 1
+        print(f"\r\x1b[K{cropped(printable(text), width)}", end="", file=sys.stderr, flush=True)
