@@ -6,7 +6,6 @@ none inherits another's memory. If a signal ends the fork, the worker exits with
 
 import io
 import os
-import resource
 import signal
 import sys
 from contextlib import suppress
@@ -15,6 +14,7 @@ from typing import NoReturn
 
 import msgspec
 
+from trizone.cluster.system.processes import limit_memory
 from trizone.formats.ion_rows import MEMORY_BYTES, Reply
 from trizone.formats.ion_values import parsed_rows
 from trizone.formats.json_size import has_more_values
@@ -91,9 +91,7 @@ def main() -> NoReturn:
     """Parse one file after another."""
     signal.signal(signal.SIGPROF, signal.SIG_DFL)
     signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # without a reader, there is nothing to report
-    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-    with suppress(ValueError, OSError):  # a lower limit is in force, or macOS refuses it
-        resource.setrlimit(resource.RLIMIT_DATA, (MEMORY_BYTES, MEMORY_BYTES))
+    limit_memory(MEMORY_BYTES)
     connection = Connection(sys.stdin.fileno())
     code = 0
     with suppress(EOFError, ConnectionError):

@@ -1,4 +1,4 @@
-"""Tying a child's life to its parent's, recognising a process by its id, and the limit of open files.
+"""Tying a child's life to its parent's, recognising a process by its id, and the limits on files and memory.
 
 Linux has prctl and /proc for the first two. On macOS, a child polls for its parent, and a process makes itself known
 by *claims* (claims.py), names that it holds by a lock until it ends.
@@ -115,6 +115,13 @@ def is_running(pid: int) -> bool:
 
 def _name(pid: int, file: Path | None = None) -> str:
     return f"process/{pid}" if file is None else f"process/{pid}/{file.stat().st_dev}/{file.stat().st_ino}"
+
+
+def limit_memory(bytes_max: int) -> None:
+    """Make larger allocations of this process fail, and let no crash dump its memory. macOS may ignore the limit."""
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    with suppress(OSError, ValueError):  # a lower limit is in force, or macOS refuses this one
+        resource.setrlimit(resource.RLIMIT_DATA, (bytes_max, bytes_max))
 
 
 def raise_file_limit() -> None:
