@@ -95,7 +95,7 @@ async def import_upload(session: ConsoleSession, file: Path, options: ImportOpti
             result = await import_in_worker(job, file.parent, note)
         complete, lines = (
             result.complete,
-            [line for table in result.tables for line in table.summary().split("\n")] + warnings,
+            [line for table in result.tables for line in table.summary()] + warnings,
         )
     except CommandError as error:
         complete, lines = False, [*warnings, str(error)]

@@ -3,6 +3,7 @@
 import asyncio
 import errno
 import gzip
+import io
 import json
 import subprocess
 import sys
@@ -341,3 +342,12 @@ def test_the_summary_shows_how_each_file_reads_in_a_named_encoding(table, tmp_pa
     assert code == 0
     assert f"{tmp_path}/new.csv:3 was read as 'KÃ¶ln'.\n{tmp_path}/old.csv:2 was read as 'Münster'.\n" in output
     assert "UTF-8 files need no --encoding" in output
+
+
+def test_a_terminal_in_ascii_gets_the_summary_with_escapes(table, tmp_path, name, monkeypatch):
+    (tmp_path / "old.csv").write_text("id,town\nd,Münster\n", "cp1252")
+    output = io.BytesIO()
+    with monkeypatch.context() as patched:
+        patched.setattr(sys, "stdout", io.TextIOWrapper(output, "ascii"))
+        assert table("import", tmp_path, "--key", "id", "--name", name, "--encoding", "cp1252")[0] == 0
+        assert rb"was read as 'M\xfcnster'." in output.getvalue()

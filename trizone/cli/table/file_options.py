@@ -9,7 +9,7 @@ from trizone.cli.table.destination import add_destination, destination_for
 from trizone.data_tools.loading.flags import add_import_flags, options_from
 from trizone.toolkit.client.target import add_target, parse_endpoint
 from trizone.toolkit.terminal.arguments import Parser, folder_path
-from trizone.toolkit.terminal.progress import print_progress
+from trizone.toolkit.terminal.progress import ProgressEvent, print_progress
 from trizone.toolkit.terminal.text import counted, printable
 
 
@@ -55,5 +55,6 @@ def _import(arguments: argparse.Namespace) -> int:
     with destination_for(arguments) as client:
         result = import_path(client, arguments.folder, options_from(arguments), print_progress)
     for table in result.tables:
-        print(table.summary())
+        for line in table.summary():
+            print_progress(ProgressEvent("step", line))
     return 0 if result.complete else 1

@@ -33,7 +33,7 @@ from trizone.formats.sheets.columns import columns_for
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.local.extras import needs_extra
 from trizone.toolkit.terminal.progress import NO_STATUS, ProgressCallback, ProgressEvent
-from trizone.toolkit.terminal.text import counted, printable
+from trizone.toolkit.terminal.text import counted
 
 MESSAGE_LENGTH_MAX: Final = 1_000
 SAMPLE_LENGTH: Final = 60
@@ -216,7 +216,7 @@ class _Import:
                     if needs_sample and (sample := _first_non_ascii(row.item)):
                         needs_sample = False
                         sentence = self._reporter.with_archive_path(f"{path}:{row.line} was read as {sample!r}.")
-                        self._counts[self._name_for(route)].samples.append(printable(sentence))
+                        self._counts[self._name_for(route)].samples.append(sentence)
                     yield write
             self._done_bytes += path.stat().st_size
             self._report(path, count, findings, home)

@@ -57,10 +57,10 @@ class ImportedTable:
     samples: list[str] = field(default_factory=list)
     """Under --encoding, a sentence for each file with its first text that is not ASCII, to show a wrong choice."""
 
-    def summary(self) -> str:
+    def summary(self) -> list[str]:
         """Return a sentence for the user, followed by the samples."""
         if not self.files:
-            return f"Created the table {self.name}." if self.created else f"The table {self.name} exists."
+            return [f"Created the table {self.name}." if self.created else f"The table {self.name} exists."]
         deletes = f", of which {self.deletes} deleted an item" if self.deletes else ""
         skipped = f"; skipped {counted(self.bad_rows, 'bad row')}" if self.bad_rows else ""
         rows = counted(self.rows, "row")
@@ -68,7 +68,7 @@ class ImportedTable:
         lines = [f"Imported {rows} from {files} into {self.name}{deletes}{skipped}.", *self.samples]
         if self.samples:
             lines.append("If a text is garbled, import its file again by itself: UTF-8 files need no --encoding.")
-        return "\n".join(lines)
+        return lines
 
 
 @dataclass(frozen=True)

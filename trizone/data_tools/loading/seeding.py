@@ -217,7 +217,8 @@ def _load_part(client: RouterClient, part: Path, on_progress: ProgressCallback, 
     if first_warning and not table:
         on_progress(ProgressEvent("warning", advice))
     for each in result.tables:
-        on_progress(ProgressEvent("step", each.summary()))
+        for line in each.summary():
+            on_progress(ProgressEvent("step", line))
     if not result.complete:  # a test suite loads a folder without showing warnings
         cause = "Only its valid items are imported." if table else first_warning
         raise CommandError(printable(f"{part} is not completely valid. {cause}"))

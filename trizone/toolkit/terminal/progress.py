@@ -67,7 +67,8 @@ def print_progress(event: ProgressEvent) -> None:
         warn(event.text)
     else:
         clear_progress()
-        print(printable(event.text), flush=True)
+        encoding = sys.stdout.encoding or "utf-8"  # a step may quote a file, and the locale may be ASCII
+        print(printable(event.text).encode(encoding, "backslashreplace").decode(encoding), flush=True)
 
 
 def print_progress_to_stderr(event: ProgressEvent) -> None:
