@@ -138,13 +138,13 @@ class AutoAdmin:
         self.active_faults: Callable[[], list[admin_pb2.ActiveFault]] = list
         """Returns this process's certificates whose renewal is due, for the status."""
         self._certificates = CertificateReports()
-        self._links = LinkReports(transport, name, settings.others, lambda: self.topology)
+        self._links = LinkReports(transport, name, settings.others)
         self._levels = Levels(self._control, self._member, self._adoption)
         self.key_ring = key_ring or key_ring_of(settings, clock, self._random)
         self.keys = TableKeyControl(self._control, self._adoption, self.key_ring, settings, clock, self._random)
         archive = (storage or ConfiguredStorage(settings)).archive
         self.archive = ArchiveService(self._control, self._adoption, archive, settings, clock, self.key_ring)
-        self._tables = Tables(self._control, self._adoption, settings, clock, self.archive, self.keys, self._levels)
+        self._tables = Tables(self._control, self._adoption, settings, clock, self.archive, self.keys)
         self._records = RecordCalls(self._control, self._adoption)
         self._periodic: list[Make] = [
             lambda catalog: with_current_jobs(
@@ -429,7 +429,7 @@ class AutoAdmin:
     def _recovery_handler(self) -> UnaryHandler:
         from trizone.autoadmin.recovery.calls import RecoveryCalls  # late, because most clusters never need it
 
-        parts = self._control, self._member, self._gathering, self._adoption, self._levels, self.archive, self._identity
+        parts = self._control, self._member, self._gathering, self._adoption, self.archive, self._identity
         return RecoveryCalls(*parts).answer
 
     async def _watch(self, stream: Stream) -> None:

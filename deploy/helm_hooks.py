@@ -5,6 +5,7 @@ helm_hooks.py check-volumes POD...    after a reinstallation without these stora
 helm_hooks.py restart NAME            after an upgrade: replace the outdated pods, one at a time
 
 NAME is the cluster's. With CHART_OWNER, which is RELEASE or RELEASE/ALIAS, `check` also refuses to change that name.
+It refuses a cluster that runs a release before 0.7.0, too.
 """
 
 import http.client
@@ -21,6 +22,8 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
+
+from trizone.cluster.features import FLOOR_LEVEL
 
 ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 CONFIG = ("--config", "/cluster/cluster.toml")
@@ -201,6 +204,19 @@ def check_name(name: str, owner: str, stateful_sets: Sequence[Any]) -> None:
             )
 
 
+def check_level() -> None:
+    """Raise HookError if the cluster runs below the lowest feature level. The chart only rolls."""
+    try:
+        states = json.loads(trizone("cluster", "upgrade", "--json"))
+    except HookError:  # the cluster is stopped, or this upgrade is its repair
+        return
+    if (level := min(each["feature_level"] for each in states)) < FLOOR_LEVEL:
+        raise HookError(
+            f"The cluster runs at feature level {level}, and this version needs {FLOOR_LEVEL}. Upgrade to 0.7.0 first, "
+            "and run `trizone cluster upgrade finish` there. Or scale all its StatefulSets to 0, and upgrade again."
+        )
+
+
 def check(release: ReleaseApi, kept: Collection[str]) -> None:
     """Raise HookError if a storage node outside `kept` is still a member of the cluster."""
     leaving = {each.name for each in release.pods() if each.role == "storagenode" and each.name not in kept}
@@ -251,6 +267,7 @@ def main(arguments: Sequence[str]) -> None:
             try:
                 release = ReleaseApi(name)
                 check_name(name, os.environ.get("CHART_OWNER", name), release.stateful_sets())
+                check_level()
                 check(release, kept)
             except HookError as error:
                 sys.exit(f"No pod was changed. {error}")

@@ -25,6 +25,7 @@ from trizone.cluster.security.secrets import SecretError, read_keyring
 from trizone.cluster.settings import RouterSettings
 from trizone.cluster.system.watchdog import watchdog
 from trizone.cluster.timekeeping.agreed_clock import AgreedClock
+from trizone.migration.start_guard import StartGuard
 from trizone.router.collector import RouterMetrics
 from trizone.router.service import ListenError, Router
 
@@ -64,6 +65,7 @@ async def serve(settings: RouterSettings, stop: asyncio.Event) -> None:
             scratch=local_scratch(settings.archive_reserve_bytes),
             cpu=CpuMeter(clock, SHORT_WINDOW_S),
         )
+        router.start_guard = guard = StartGuard(transport, settings, settings.auto_admins)
         registry.register(RouterMetrics(router))
         registry.register(ClockMetrics(settings.region, router.time_keeper.state))
         if await _unless(stop, router):
@@ -73,7 +75,8 @@ async def serve(settings: RouterSettings, stop: asyncio.Event) -> None:
             _log.info("router serves at %s", router.address, extra={"shared": settings.listen})
             settle_garbage()
             with watchdog(settings.watchdog_seconds):
-                await until_stopped(stop, router.catalog.refused())
+                catalog = router.catalog
+                await until_stopped(stop, catalog.refused(), guard.watch(lambda: catalog.topology))
     except (ListenError, SecretError) as error:
         raise StartError(str(error)) from error
     finally:

@@ -35,6 +35,7 @@ from trizone.cluster.system.processes import raise_small_file_limit
 from trizone.cluster.system.sockets import hold_port
 from trizone.errors import CommandError, RefusedError
 from trizone.faults import Faults
+from trizone.migration.retired_settings import without_retired
 from trizone.stacks import DeployedStack
 from trizone.testing.embedded.advancing import advance_clock
 from trizone.testing.embedded.observable_settings import (
@@ -115,7 +116,7 @@ class Cluster:
             raise ValueError(f"other_regions is a list of different regions, without {region}")
         if auto_admins not in (1, 3):
             raise ValueError("auto-admin has one member or three")
-        settings = {"strict": strict, **(settings or {})}
+        settings = without_retired({"strict": strict, **(settings or {})})
         known = dict.fromkeys(ROUTER_SETTINGS + NODE_SETTINGS + ADMIN_SETTINGS + DAX_SETTINGS)
         if unknown := settings.keys() - known:
             raise ValueError(f"{min(unknown)!r} cannot be set; the settings are {', '.join(known)}")

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from trizone.autoadmin.catalog.size_limit import backups_bytes, backups_quota
+from trizone.autoadmin.catalog.size_limit import CATALOG_BYTES_MAX, backups_bytes
 from trizone.cluster.archive.backup_schedule import BACKUP_SCHEDULES
 from trizone.cluster.archive.records import OWN
 from trizone.cluster.catalog.topology import Topology
@@ -16,7 +16,7 @@ def add_backup_status(status: admin_pb2.ArchiveStatus, topology: Topology, now: 
     """Fill in the fields about backups. A table that a partial backup lacks counts only while it exists."""
     if used := backups_bytes(topology):
         status.backup_records_bytes = used
-        status.backup_quota_bytes = backups_quota(topology)
+        status.backup_quota_bytes = CATALOG_BYTES_MAX
     schedule = BACKUP_SCHEDULES.get(topology.records, OWN)
     if schedule is None or not schedule.since:
         return

@@ -39,7 +39,7 @@ class Unverified(msgspec.Struct, frozen=True):
     """The items from `start` on, which one source has sent."""
 
     source: tuple[int, int, bytes]
-    """The partition, its leader's term, and the name of its store's file, which an older node does not give."""
+    """The partition, its leader's term, and the name of its store's file."""
     start: bytes
     size: int = 0
     items: int = 0

@@ -104,7 +104,7 @@ AUDITED: Final[Mapping[str, AuditedMethod]] = {
     "Admin/Recover": AuditedMethod(admin_pb2.RecoveryRequest, admin_pb2.RecoveryReply, _recovery),
 }
 _ONLY_OF_OPERATORS: Final = ("Admin/PutUser", "Admin/DeleteUser", "Admin/Rows", "Admin/Recover")
-"""Methods that only operators call. They are audited even without a login, which older commands do not send."""
+"""Methods that only operators call. They are audited even without a login."""
 
 
 class OperatorAudit:

@@ -25,7 +25,7 @@ class MemberInfo:
     membership: bytes
     last_epoch: int = 0
     last_position: int = 0
-    """Where its log ends. Releases up to 0.5.0 do not say."""
+    """Where its log ends."""
 
 
 @dataclass(frozen=True)

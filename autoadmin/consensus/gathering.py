@@ -84,11 +84,7 @@ class Gathering:
                 f"The data directory belongs to cluster {owner}, "
                 f"and this auto-admin was started for cluster {member.cluster_id}."
             )
-        if stored.member is None and stored.catalog is not None:
-            # State from a version without members: its catalog becomes the first position of a new log.
-            record = msgspec.structs.replace(record, epoch=1, base_position=1, base_epoch=1, applied=1)
-        # A sole member, or one with such an older catalog, founds a group alone. Any others join it later.
-        if not record.group and (not member.peers or stored.catalog is not None):
+        if not record.group and not member.peers:  # a sole member founds a group alone, and any others join it later
             record = self._in_group(record, Join(self._new_group(), founding([record.replica])))
         if wait_s := member.timing.wait_after_restart(record.lease):
             await asyncio.sleep(wait_s)

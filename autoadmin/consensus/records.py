@@ -34,7 +34,6 @@ from trizone.replication.messages import Entry
 from trizone.replication.timing import DEFAULT_LEASE
 
 FORMAT = 2
-"""Format 1 was a catalog without members and log; it is read as well."""
 MEMBER, CATALOG, FEATURES, REQUIRED = b"member", b"catalog", b"features", b"required"
 LOG, TABLE, PARTITION, NODE, USER, TOMBSTONE = b"l", b"t", b"p", b"n", b"u", b"d"
 RECORD = b"x"
@@ -69,10 +68,7 @@ class MemberRecord(msgspec.Struct, frozen=True):
     applied: int = 0
     format: int = FORMAT
     flushes: int = 0
-    """Counts the writes, so that peers can detect a disk that has lost some (attester.py).
-
-    An older release would reset it, so it stays 0 until the cluster can no longer be downgraded to one.
-    """
+    """Counts the writes, so that peers can detect a disk that has lost some (attester.py)."""
     records_sum: int | None = None
     """Only in the stored form: the sum of all other records' checksums, which reveals a missing or outdated record.
 
@@ -98,7 +94,7 @@ class _Head(msgspec.Struct, frozen=True):
 class StoredState:
     """The state loaded from disk.
 
-    `member` is None on an empty disk and in format 1. `catalog` is as of `member.applied`, or None if none exists.
+    `member` is None on an empty disk. `catalog` is as of `member.applied`, or None if none exists.
     """
 
     member: MemberRecord | None = None
@@ -219,6 +215,11 @@ def _checked(key: bytes, value: bytes) -> bytes:
     return body
 
 
+def level_in(value: bytes | None) -> int:
+    """Decode the value of the key `FEATURES`. Raises Damaged."""
+    return 0 if value is None else int(_checked(FEATURES, value))
+
+
 def read(found: Sequence[tuple[bytes, bytes]]) -> StoredState:
     """Decode all records, given in key order. Raises Damaged and TooOldError."""
     records = {key: _checked(key, value) for key, value in found}
@@ -232,8 +233,8 @@ def read(found: Sequence[tuple[bytes, bytes]]) -> StoredState:
         if member.records_sum not in (None, sum_of(found)):
             raise Damaged("records are missing, or are older than the others")
         member = msgspec.structs.replace(member, records_sum=None)
-    elif entries or (records and msgspec.json.decode(records.get(CATALOG, b"{}")).get("format") != 1):
-        raise Damaged("the member's own record is missing")  # only an empty store or one of format 1 may lack it
+    elif records:
+        raise Damaged("the member's own record is missing")
     return StoredState(member, entries, _catalog(records))
 
 
@@ -261,7 +262,7 @@ def _catalog(records: Mapping[bytes, bytes]) -> Catalog | None:
     if CATALOG not in records:
         return None
     head = msgspec.json.decode(records[CATALOG], type=_Head)
-    if head.format not in (1, FORMAT):
+    if head.format != FORMAT:
         raise Damaged(f"its catalog is of format {head.format}, and this auto-admin reads format {FORMAT}")
     tables, partitions, nodes, users, tombstones = (
         [body for key, body in records.items() if _is(key, kind)] for kind in _KINDS

@@ -17,12 +17,14 @@ from typing import Protocol
 import lmdb
 
 from trizone.autoadmin.consensus.records import (
+    FEATURES,
     MEMBER,
     Damaged,
     StateWrite,
     StoredState,
     checksum_of,
     cleared,
+    level_in,
     member_value,
     read,
     sum_of,
@@ -117,6 +119,14 @@ class LmdbState:
         self._ballast.run(attempt, _lacks_space)
         if self._ballast.held < ADMIN_BALLAST_BYTES and self._disk.free(self._directory) > 4 * ADMIN_BALLAST_BYTES:
             self._ballast.fill()
+
+    def saved_level(self) -> int:
+        """Return the feature level of the saved catalog, or 0, without loading it. Raises StateError."""
+        try:
+            with self._opened().begin() as transaction:
+                return level_in(transaction.get(FEATURES))
+        except (lmdb.Error, Damaged) as error:
+            raise damaged(self._directory, error) from error
 
     def load(self) -> StoredState:
         """Load the whole state. Raises StateError if a record is damaged."""

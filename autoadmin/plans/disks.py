@@ -44,7 +44,7 @@ class _Disk:
 
 
 class Disks:
-    """The reported disks, and the moves that will change them. Older nodes report none, and are never filling."""
+    """The reported disks, and the moves that will change them."""
 
     def __init__(self, view: View) -> None:
         self._of: dict[int, _Disk] = {}  # by node id; nodes that report the same `disk_id` share one object

@@ -158,7 +158,7 @@ class View:
         return frozenset(node for node, seen in self.nodes.items() if seen.report.short_of_space)
 
     def impaired(self) -> frozenset[int]:
-        """Nodes that report any impairment. An older one reports only a shortage of space."""
+        """Nodes that report any impairment. A shortage of space counts before it is judged."""
         reasons = {node: seen.report.impairment.reason for node, seen in self.nodes.items()}
         return self.short_of_space().union(node for node, reason in reasons.items() if reason)
 

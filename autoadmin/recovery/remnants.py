@@ -170,7 +170,7 @@ class Remnants:
         return [
             each
             for each in self.of(partition)
-            if is_newly_forced(self.topology, partition, each.membership.voters, each.membership.version)
+            if is_newly_forced(partition, each.membership.voters, each.membership.version)
         ]
 
     def needs_force(self, partition: Partition) -> bool:

@@ -98,7 +98,7 @@ def unwrap_response(answer: HttpAnswer) -> HttpResponse:
     if outcome == "refused":
         raise ForwardingError(answer.body[:200].decode(errors="replace"))
     if outcome != "served":
-        cause = "is too old, or is no Trizone router" if answer.status == 404 else "did not take the request"
+        cause = "is no Trizone router" if answer.status == 404 else "did not take the request"
         raise ForwardingError(f"the server at its endpoint {cause} (HTTP status {answer.status})")
     request_id = headers.pop("x-amzn-requestid", "")
     kind = headers.get("content-type", "").encode("latin-1")

@@ -129,7 +129,7 @@ class IndexReadGate:
         self.wait_seconds = settings.index_wait_seconds
         self._executor = executor
         self._clock = clock
-        # How long a leader may hold a poll. An older node that held it for much longer would seem dead.
+        # How long a leader may hold a poll.
         self._poll_ms = max(1, int(settings.silent_node_seconds * 1000 / 4))
         self._writes: dict[int, _AnsweredWrites] = {}  # by table id
         self._prune_at = 0.0

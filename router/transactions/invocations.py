@@ -16,8 +16,7 @@ async def with_unique_invocation(context: RequestContext) -> RequestContext:
     """The context with an invocation id that only the attempts of one call share. Raises ApiError.
 
     A first attempt names its call in the ledger, and a retry takes the latest name. A retry that finds none keeps the
-    SDK's id, which its first attempt may have used on an older router. Unnumbered requests keep it too. A name is 16
-    bytes in hexadecimal.
+    SDK's id, and so does an unnumbered request. A name is 16 bytes in hexadecimal.
     """
     # Only a first attempt has a nonzero `tag`. A request that is neither that nor a retry is unnumbered.
     if not (context.tag or context.is_retry):

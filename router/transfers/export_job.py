@@ -38,7 +38,7 @@ async def run_export(run: JobRun) -> None:
 
 
 def _checkpoint(run: JobRun, transfer: Transfer) -> ExportState:
-    """Return where the export resumes. It starts over if an older router has saved live items before their recheck."""
+    """Return where the export resumes. It starts over if a release before 0.7.0 has saved unverified items."""
     state = msgspec.json.decode(run.checkpoint or b"{}", type=ExportState)
     return state if state.is_verified or state.written or transfer.archived is not None else ExportState()
 

@@ -50,7 +50,7 @@ class Feeds:
         self._delete_items = partial(delete_items, clock, replicas, share)
         self.indexes = Propagation(self.loop, clock, requests, BlockFills(requests, parts.tasks, share, scratch))
         self.regions = Regions(self.loop, parts, stale_items, blame.stops)
-        trimming = partial(open_trimming, clock, parts.topology, blame.must_yield)
+        trimming = partial(open_trimming, clock, blame.must_yield)
         self.loop.register(STREAM, Consumer(trimming, retention=settings.stream_retention))
         self.rollover = rollover
 

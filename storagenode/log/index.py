@@ -260,15 +260,14 @@ class LogIndex:
         """Index a record of one replica's state.
 
         `a` and `b` are epoch and vote in HARD_STATE, replica and position in MEMBERSHIP_AT, and epoch and position in
-        SNAPSHOT and RESTARTED. The latter is a peer's snapshot that replaces the whole log. MEMBERSHIP is an older
-        record, which holds from position 0.
+        SNAPSHOT and RESTARTED. The latter is a peer's snapshot that replaces the whole log.
         """
         if record_type == records.HARD_STATE:
             replica.hard_state = HardState(a, b)
-        elif record_type in (records.MEMBERSHIP, records.MEMBERSHIP_AT):
+        elif record_type == records.MEMBERSHIP_AT:
             if a != replica.replica:
                 raise UnexpectedRecord(f"membership of replica {a} in the log of replica {replica.replica}")
-            replica.positions.put_membership(b if record_type == records.MEMBERSHIP_AT else 0, payload)
+            replica.positions.put_membership(b, payload)
         elif record_type in (records.SNAPSHOT, records.RESTARTED):
             replica.snapshot_epoch, replica.snapshot_position = a, b
             if record_type == records.RESTARTED or b > replica.positions.last:

@@ -7,7 +7,6 @@ A record is a header of 32 bytes, little-endian, and a payload:
 | type             | a          | b        | payload            |
 | ENTRY            | epoch      | position | the entry's bytes  |
 | HARD_STATE       | epoch      | vote     |                    |
-| MEMBERSHIP       | replica    | version  | opaque to the log  |
 | PARTITION_OPENED | replica    | 0        |                    |
 | PARTITION_DROPPED| replica    | 0        |                    |
 | SNAPSHOT         | epoch      | position |                    |
@@ -19,14 +18,14 @@ An *epoch* is Raft's term, and a *position* its log index. INCARNATION counts th
 
 MEMBERSHIP_AT holds the partition's set of replicas as of a position; 0 stands for the set that it began with. It voids
 any membership that was recorded at or after that position. An ENTRY of the kind "membership" has the same effect at its
-own position. MEMBERSHIP was written before members could change, and is read as MEMBERSHIP_AT with position 0.
+own position.
 
 SNAPSHOT: a durable snapshot of this node's covers the log up to there. RESTARTED: one was brought from another node,
 and the local log diverged from it, so the log restarts after that position.
 
 A sequence of ENTRY records is also how entries travel between nodes (`Append.entries`), so that a follower can put the
 bytes that it received into its log as they are. Checksums are the business of what carries records: a batch of the log
-(`frames.py`), or the connection. A number here never changes its meaning.
+(`frames.py`), or the connection. A number here never changes its meaning, and 3 stays unused.
 """
 
 import struct
@@ -37,7 +36,6 @@ from trizone.replication.messages import Entry
 
 ENTRY: Final = 1
 HARD_STATE: Final = 2
-MEMBERSHIP: Final = 3
 PARTITION_OPENED: Final = 4
 PARTITION_DROPPED: Final = 5
 SNAPSHOT: Final = 6

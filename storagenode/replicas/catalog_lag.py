@@ -33,11 +33,11 @@ class CatalogLag:
         self._gaps: dict[int, _Gap] = {}
 
     def hear(self, node: int, epoch: int, version: int) -> None:
-        """Keep a peer's position. Older releases send none, which reads as version 0."""
+        """Keep a peer's position. One without a catalog sends version 0."""
         if version:
             self._of_peers[node] = epoch, version
         else:
-            self.forget(node)  # it may have been downgraded
+            self.forget(node)
 
     def forget(self, node: int) -> None:
         """Stop comparing with this peer."""

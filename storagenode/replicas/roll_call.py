@@ -46,7 +46,6 @@ async def run_roll_call(parts: NodeParts, attester: Attester) -> None:
         parts.tasks.essential(_end_wait(parts, attester))
     has_restarted = parts.identity.incarnation > 1
     if has_restarted and not parts.settings.ephemeral:
-        # Ask even if the node does not wait: a disk from before an upgrade does not know that peers would answer.
         for address in parts.settings.auto_admins:
             parts.tasks.essential(_ask_auto_admin(parts, attester, address))
     evidence = await attester.loss()

@@ -98,9 +98,7 @@ class _BatchPart(Responder):
             results = [result_at(reply, index) for index in range(count)]
         outcome.results.update(enumerate(results, self.first))
         if self.first == 0:
-            # Only now is it known that writes are left. Below the feature level MULTI_WRITES, the first write's
-            # operation id stood for the whole batch, so the reply to a retry of that write may hold all results.
-            self.defer_from(len(results))
+            self.defer_from(len(results))  # only now is it known that writes are left
         if len(outcome.results) == total and not outcome.is_refused:
             ordered = [outcome.results[index] for index in range(total)]
             fields = [{"failure" if isinstance(each, storage_pb2.Failure) else "write": each} for each in ordered]

@@ -11,7 +11,7 @@ Layout, little endian, after one byte of format version and one byte of command 
 * REWIND: the time that the clock is set to, in milliseconds (8).
 * FLOOR: a stamp (8). It precedes the entry that deletes tombstones up to this stamp.
 
-The named row "clock" holds `ClockHistory` in MessagePack. It is not written before `Feature.AGREED_TIME` is enabled.
+The named row "clock" holds `ClockHistory` in MessagePack.
 """
 
 import struct

@@ -45,13 +45,6 @@ def is_relied_on(store: Store) -> bool:
     return store.checkpoints is not None and store.checkpoints.is_relied_on
 
 
-def forget_checkpoints(stores: Stores) -> None:
-    """Remove the records that a release without checkpoints may have outdated. None of those opens a kept store."""
-    for ids in stores.existing():
-        if stores.checkpoint_kind(*ids) is not CheckpointKind.RELIED_ON:
-            stores.forget_checkpoint(*ids)
-
-
 class Custody:
     """Guards the durable states of one node's replicas. Methods that take `Ids` block, and need the store closed."""
 

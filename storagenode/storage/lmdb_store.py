@@ -476,7 +476,7 @@ class LmdbStore:
         return applied
 
     def _claim(self, partition: int, replica: int, *, copied: bool) -> None:
-        """Check the store's owner and migrate its format. Raises StoreUnknown if it is from a newer version."""
+        """Check the store's owner and format. Raises StoreUnknown if it is from a newer version."""
         path, row = self._environment.path, self.row(layout.FORMAT_KEY)
         found = None if row is None else read_format(row)
         if copied and (found is None or found.partition != partition):
@@ -485,27 +485,14 @@ class LmdbStore:
             raise StoreBroken(f"{path} is of another replica")
         if found is None and self._has_rows_besides(b""):
             raise StoreBroken(f"{path} has rows, but no format")
-        outdated = [] if found is None else found.outdated(path)
+        if found is not None:
+            found.check_versions(path)
         self._is_deflated = found is not None and layout.DEFLATED in found.versions
         if self._is_deflated:  # as the copy of another node's store may be
             self._large.mark_folder()
         ours = layout.format_row(partition, replica, deflated=self._is_deflated)
-        if row == ours:
-            return
-
-        def convert(writing: lmdb.Transaction[bytes]) -> None:
-            for kind in outdated:
-                assert found is not None
-                rows = list(rows_between(writing, kind, layout.prefix_end(kind), _verify_meta))
-                for key, value in found.converted(kind, rows):
-                    if value is None:
-                        writing.delete(key)
-                    else:
-                        writing.put(key, value)
-                writing.delete(layout.TALLIED_KEY)  # makes `_load_applied` compute the tallies again
-            writing.put(layout.FORMAT_KEY, ours)
-
-        self._environment.write(convert, self._end_walk)
+        if row != ours:
+            self._environment.write(lambda writing: writing.put(layout.FORMAT_KEY, ours), self._end_walk)
 
 
 def _verify_meta(key: bytes, value: bytes) -> None:

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.lmdb_lock import allocate_lock_file
 from trizone.cluster.runtime.lmdb_structure import structural_damage
+from trizone.migration.node_folder import remove_half_restored
 from trizone.storagenode.core.store_errors import StoreBroken, is_out_of_space
 from trizone.storagenode.storage.begun_stores import BegunStores
 from trizone.storagenode.storage.checkpoints.pages import DATA_FILE
@@ -144,9 +145,7 @@ class LmdbStores:
         """Delete the staged and partly restored stores that an earlier process left."""
         if self._disk.exists(self._staging):
             self._disk.remove_tree(self._staging)
-        for ids in self.existing():  # where release 0.4.0 and older restored
-            if self._disk.exists(restored := f"{self._path(*ids)}/{RESTORED_FILE}"):
-                self._disk.remove(restored)
+        remove_half_restored(self._disk, (self._path(*ids) for ids in self.existing()))
 
     def _restoration(self, partition: int, replica: int, path: str) -> LmdbRestoration:
         return LmdbRestoration(

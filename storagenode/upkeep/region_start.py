@@ -2,7 +2,7 @@
 
 A node that restarts with replicas of global tables assumes so. Once it knows a partition's leader, it asks the nodes
 that share those tables. If one of them is past its own start, the region has been running, and this was an ordinary
-restart. Otherwise the start lasts `START_S` longer. An older release always counts as past its start.
+restart. Otherwise the start lasts `START_S` longer.
 """
 
 import asyncio
@@ -31,7 +31,10 @@ class RegionStart:
         replicas = self._parts.replicas
         while not any(hosted.replica.leader for hosted in replicas):  # noqa: ASYNC110 - once for each start
             await asyncio.sleep(POLL_INTERVAL_S)
-        await asyncio.gather(self._end_later(), *map(self._ask, self._peers()[:PEERS_MAX]))
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self._end_later())
+            for peer in self._peers()[:PEERS_MAX]:
+                group.create_task(self._ask(peer))
 
     async def _end_later(self) -> None:
         await asyncio.sleep(START_S)

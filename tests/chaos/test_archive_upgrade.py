@@ -1,4 +1,4 @@
-"""Backups, recovery windows and running jobs through a rolling upgrade."""
+"""Backups, recovery windows and running jobs through an upgrade with a stop."""
 
 import json
 from functools import partial
@@ -20,8 +20,13 @@ JOBS_TIMEOUT_S = 240
 """A round of three jobs takes up to 20 s of CPU, and other clusters may leave it a fraction of a core."""
 
 
-@pytest.mark.parametrize("roles", [("autoadmin", "storagenode", "router"), ("router", "storagenode", "autoadmin")])
-async def test_each_backup_and_moment_of_an_upgrade_restores(roles: tuple[str, ...], tmp_path: Path) -> None:
+async def stop_and_upgrade(region) -> None:
+    await region.stop(*region.settings)
+    await region.start(CURRENT, *region.settings)
+    await region.healthy()
+
+
+async def test_each_backup_and_moment_of_an_upgrade_restores(tmp_path: Path) -> None:
     old, archive = version_at("288832b", tmp_path / "old"), tmp_path / "data/archive"
     async with deployed(old, tmp_path / "data", "--routers", "2", "--auto-admins", "3") as (region,):
         client, sources = region.client("admin"), []
@@ -51,26 +56,22 @@ async def test_each_backup_and_moment_of_an_upgrade_restores(roles: tuple[str, .
         await client.call("CreateTable", table_request("orders"))
         await client.call("UpdateContinuousBackups", recovery_request("orders"))
         await step()
-        for role in roles:
-            for name in region.names(role):
-                await region.stop(name)
-                await region.start(CURRENT, name)
-                await eventually_async(partial(region.get, name, "/readyz?synced"), f"{name} is in sync")
-                await region.healthy()
-                await step()
-            await check(len(sources) - 1, role)
+        await step()
+        await stop_and_upgrade(region)
+        await step()
+        await check(0, "lifted")
         await region.reaches("feature_level", SUPPORTED_LEVEL)
         await step()
         await eventually_async(has_manifests, "every backup has a manifest")
-        for number in range(0, len(sources), 3):
+        for number in range(len(sources)):
             await check(number, f"after-{number}")
         await client.close()
         assert len(list(archive.glob("clusters/*"))) == 1
         assert (await ArchiveCheck(FolderStore(archive), read_data=True).verify()).is_clean
 
 
-async def test_imports_restores_and_backfills_go_on_through_an_upgrade_to_sorted_blocks(tmp_path: Path) -> None:
-    """Three jobs begin just before each role restarts. The last ones run while the feature level rises."""
+async def test_imports_restores_and_backfills_go_on_through_an_upgrade(tmp_path: Path) -> None:
+    """Three jobs begin just before the stop, under a release that loads no sorted blocks."""
     old, bucket, count = version_at("9000b285", tmp_path / "old"), tmp_path / "data/archive/buckets/bucket", 12_000
     async with deployed(old, tmp_path / "data", "--routers", "2") as (region,):
         client = region.client("admin")
@@ -99,21 +100,12 @@ async def test_imports_restores_and_backfills_go_on_through_an_upgrade_to_sorted
         created = await client.call("CreateBackup", {"TableName": "first", "BackupName": "one"})
         backup = {"BackupArn": created["BackupDetails"]["BackupArn"]}
         await eventually_async(partial(has_ended, "DescribeBackup", backup), "the backup is available")
-        for role in ("storagenode", "autoadmin", "router", "none"):
-            *earlier, last = region.names(role) or [""]
-            for name in (*earlier, last):
-                if name == last:
-                    await client.call("UpdateTable", index_request("first", role))
-                    await client.call("ImportTable", {**source, "TableCreationParameters": table_request(f"{role}-in")})
-                    await client.call("RestoreTableFromBackup", {**backup, "TargetTableName": f"{role}-back"})
-                    await eventually_async(partial(is_listed, f"{role}-in"), "the import has created its table")
-                    assert not await has_ended("DescribeTable", {"TableName": f"{role}-back"})
-                if name:
-                    await region.stop(name)
-                    await region.start(CURRENT, name)
-                    await eventually_async(partial(region.get, name, "/readyz?synced"), f"{name} is in sync")
-            if role == "router":
-                await region.reaches("feature_level", SUPPORTED_LEVEL)
-            found = [await counted(f"{role}-in"), await counted(f"{role}-back"), await counted("first", IndexName=role)]
-            assert found == [count] * 3
+        await client.call("UpdateTable", index_request("first", "added"))
+        await client.call("ImportTable", {**source, "TableCreationParameters": table_request("imported")})
+        await client.call("RestoreTableFromBackup", {**backup, "TargetTableName": "restored"})
+        await eventually_async(partial(is_listed, "imported"), "the import has created its table")
+        assert not await has_ended("DescribeTable", {"TableName": "restored"})
+        await stop_and_upgrade(region)
+        found = [await counted("imported"), await counted("restored"), await counted("first", IndexName="added")]
+        assert found == [count] * 3
         await client.close()

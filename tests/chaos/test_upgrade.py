@@ -14,37 +14,23 @@ from tests.chaos.harness.deployment import CURRENT, Deployment, deployed
 from tests.chaos.harness.http_client import HttpClient
 from tests.chaos.harness.load import TABLE, Load, create_table
 from tests.chaos.harness.report import Report
-from tests.chaos.harness.upgrading import contents, faults, progress, writing
+from tests.chaos.harness.upgrading import LAST_RELEASE, contents, faults, progress, replicated, writing
 from tests.support.launching import version_at
 from tests.support.waiting import eventually_async
 from trizone.cluster.features import SUPPORTED_LEVEL
 
-RELEASES = ("49acb17", "288832b", "81e4d903", "9000b285", "edb68f94", "94c48c3d", "edc96e61")
-COMMITS = [*RELEASES[:-1], pytest.param(os.environ.get("UPGRADE_FROM", RELEASES[-1]), id="latest")]
+COMMIT = os.environ.get("UPGRADE_FROM", LAST_RELEASE)
 REGIONS = ("--regions", "eu-west-1,us-east-1", "--routers", "1")
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
 
-async def replicated(region: Deployment, load: Load) -> None:
-    found: list[str] = []
-
-    async def complete() -> bool:
-        found[:] = await faults(region, load)
-        return not found
-
-    await eventually_async(complete, "the region has every write", found)
-
-
-@pytest.mark.parametrize("commit", COMMITS)
-async def test_no_request_fails_during_an_upgrade_process_by_process(
-    commit: str, tmp_path: Path, report: Report
-) -> None:
-    old = version_at(commit, tmp_path / "old")
+async def test_no_request_fails_during_an_upgrade_process_by_process(tmp_path: Path, report: Report) -> None:
+    old = version_at(COMMIT, tmp_path / "old")
     options = ("--routers", "2", "--auto-admins", "3", "--leaders", "spread")
     async with deployed(old, tmp_path / "data", *options) as (region,):
         load, admin = Load(), region.client("admin")
         await create_table(admin)
-        level = max(0, await region.gauge("feature_level"))
+        level = await region.gauge("feature_level")
         async with writing(region, load):
             for name in (*region.names("autoadmin"), *region.names("storagenode"), *region.names("router")):
                 assert await region.gauge("feature_level") <= level
@@ -58,12 +44,11 @@ async def test_no_request_fails_during_an_upgrade_process_by_process(
         await admin.close()
         assert await faults(region, load) == []
         assert [name for name in region.names("storagenode") if " is impaired (" in region.log(name)] == []
-    report.say(f"upgrade from {commit}, process by process: {len(load.acknowledged)} writes, none failed")
+    report.say(f"upgrade from {COMMIT}, process by process: {len(load.acknowledged)} writes, none failed")
 
 
-@pytest.mark.parametrize("commit", COMMITS)
-async def test_no_write_is_lost_during_an_upgrade_region_by_region(commit: str, tmp_path: Path, report: Report) -> None:
-    async with deployed(version_at(commit, tmp_path / "old"), tmp_path / "data", *REGIONS) as (first, second):
+async def test_no_write_is_lost_during_an_upgrade_region_by_region(tmp_path: Path, report: Report) -> None:
+    async with deployed(version_at(COMMIT, tmp_path / "old"), tmp_path / "data", *REGIONS) as (first, second):
         load, admin = Load(), first.client("admin")
         await create_table(admin)
         await admin.call(
@@ -71,7 +56,7 @@ async def test_no_write_is_lost_during_an_upgrade_region_by_region(commit: str, 
         )
         await admin.close()
         await replicated(second, load)
-        level = max(0, await first.gauge("feature_level"))
+        level = await first.gauge("feature_level")
 
         async with writing(second, load):
             await first.stop(*first.settings)
@@ -95,7 +80,7 @@ async def test_no_write_is_lost_during_an_upgrade_region_by_region(commit: str, 
         await replicated(second, load)
         assert await faults(first, load) == []
         assert await contents(first) == await contents(second)
-    report.say(f"upgrade from {commit}, region by region: {len(load.acknowledged)} writes, none failed")
+    report.say(f"upgrade from {COMMIT}, region by region: {len(load.acknowledged)} writes, none failed")
 
 
 async def test_expiries_and_transactions_reach_both_regions_at_every_step_of_an_upgrade(tmp_path: Path) -> None:
@@ -119,7 +104,7 @@ async def test_expiries_and_transactions_reach_both_regions_at_every_step_of_an_
             return await client.call(operation, body)
 
     wanted: set[str] = set()
-    async with deployed(version_at(RELEASES[-1], tmp_path / "old"), tmp_path / "data", *REGIONS) as regions:
+    async with deployed(version_at(COMMIT, tmp_path / "old"), tmp_path / "data", *REGIONS) as regions:
         for region, table in ((regions[0], TABLE), (regions[0], "local"), (regions[1], "local")):
             async with client_of(region) as client:
                 await create_table(client, table)

@@ -1,8 +1,6 @@
-"""Large stores are rebuilt between versions, and stay plain and keep snapshots only while an upgrade is held."""
+"""The large stores of release 0.6.0 lose their snapshots after an upgrade, and that release then refuses them."""
 
-import asyncio
 import shutil
-import subprocess
 from pathlib import Path
 
 import pytest
@@ -73,14 +71,6 @@ async def is_refused_unchanged(region, old, name):
     await region.healthy()
 
 
-async def restart(region, version, *names):
-    for name in names:
-        await region.stop(name)
-        await region.start(version, name)
-        await eventually_async(lambda name=name: region.get(name, "/readyz?synced"), f"{name} is in sync")
-        await region.healthy()
-
-
 async def rebuild(region, version, name):
     """Leave a node only its log, once that is trimmed, and wait until it has fetched its replicas from its peers."""
 
@@ -100,47 +90,36 @@ async def rebuild(region, version, name):
     await region.healthy()
 
 
-async def upgrade(region, step):
-    endpoint = f"http://{region.settings['router-1']['listen']}"
-    await asyncio.to_thread(subprocess.run, [*CURRENT, "cluster", "upgrade", step, "--endpoint", endpoint], check=True)
-
-
-async def test_a_held_upgrade_of_large_stores_goes_back_and_a_finished_one_deflates_them(tmp_path):
+async def test_large_stores_are_rebuilt_after_an_upgrade_and_need_no_snapshots(tmp_path):
     old, load = version_at("94c48c3d", tmp_path / "old"), Load()
     options = ("--routers", "2", "--leaders", "spread", *(f"--set={each}" for each in TRIMMING))
     async with deployed(old, tmp_path / "data", *options) as (region,):
         admin, nodes = region.client("admin"), region.names("storagenode")
-        others = *region.names("autoadmin"), *region.names("router")
         await create_table(admin)
         await create_table(admin, TEXTS)
         await admin.close()
-        await upgrade(region, "hold")
+
+        async def all_have_snapshots():
+            return all(have_snapshots(region))
 
         async def has_no_snapshots():
             return not any(have_snapshots(region))
 
         async with writing(region, load):
-            await restart(region, LARGE, *nodes[:2])
             await overwrite(region, 1)
-            await rebuild(region, old, nodes[2])
-            await restart(region, old, nodes[1])
-            await rebuild(region, LARGE, nodes[0])
-
-            await restart(region, LARGE, *nodes[1:], *others)
-            await overwrite(region, 2)
-            assert not any(are_marked(region))
-            assert all(have_snapshots(region))
-            await restart(region, old, *others, *nodes)
-            assert await has_texts(region, 2)
-
-            await restart(region, LARGE, *nodes, *others)
-            await upgrade(region, "finish")
+        assert not any(are_marked(region))
+        await eventually_async(all_have_snapshots, "the release has taken snapshots")
+        await region.stop(*region.settings)
+        await region.start(LARGE, *region.settings)
+        await region.healthy()
+        assert await has_texts(region, 1)
+        async with writing(region, load):
             await region.reaches("feature_level", SUPPORTED_LEVEL)
-            await overwrite(region, 3)
+            await overwrite(region, 2)
             assert all(are_marked(region))
             await rebuild(region, LARGE, nodes[1])
         await eventually_async(has_no_snapshots, "the checkpoints have replaced the snapshots")
         await is_refused_unchanged(region, old, nodes[2])
         region.kill(nodes[0])  # the rebuilt node must now be part of every majority
-        assert await has_texts(region, 3)
+        assert await has_texts(region, 2)
         assert await faults(region, load) == []

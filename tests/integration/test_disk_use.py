@@ -10,7 +10,7 @@ from urllib.request import urlopen
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from tests.support.launching import Up, called, running, version_at
+from tests.support.launching import called, running
 from tests.support.waiting import eventually
 from trizone.cluster.disk_use import TABLE_KINDS
 from trizone.faults import Faults
@@ -236,16 +236,3 @@ def test_they_add_up_on_a_node_with_a_thousand_tables(tmp_path):
         metrics = scraped(data)
         assert {each.labels["table"] for each in metrics["table_stored_bytes"]} >= set(names)
         assert len({each.labels["table"] for each in metrics["table_disk_bytes"]}) == DIVIDED_TABLES_MAX
-
-
-@pytest.mark.slow
-def test_the_nodes_of_an_older_release_are_unknown(tmp_path):
-    data = tmp_path / "data"
-    up = Up("--port=0", f"--data={data}", command=(*version_at("94c48c3d", tmp_path / "old"), "up"))
-    try:
-        for target in (f"--endpoint={up.endpoint()}", f"--data={data}"):
-            nodes = disk_use(target)
-            assert [(each["used_bytes"], each["tables"]) for each in nodes] == [(None, None)] * 3
-            assert status("--details", target).count("unknown") == 6
-    finally:
-        up.stop()

@@ -13,7 +13,6 @@ from trizone.autoadmin.admission.loads import Loads
 from trizone.autoadmin.catalog.recorded_load import recorded_load
 from trizone.autoadmin.plans import traffic
 from trizone.cluster.catalog.topology import NodePlace
-from trizone.cluster.features import Feature
 from trizone.cluster.wire import admission_pb2
 
 BUSY, IDLE = (1, 3, 5), (2, 4, 6)
@@ -107,11 +106,6 @@ def finished_bulk_load(world):
     world.rates = dict.fromkeys(world.rates, (0, 5))
 
 
-def older_release(world):
-    older = replace(world.catalog.topology, feature_level=Feature.PLACEMENT_BY_LOAD - 1)
-    world.catalog = replace(world.catalog, topology=older)
-
-
 def busy_without_requests(world):
     world.reported, world.rates = dict.fromkeys(BUSY, SATURATED), dict.fromkeys(world.rates, (1, 0))
 
@@ -126,7 +120,6 @@ def idle_nodes_report(**fields):
 
 OBSTACLES = {
     "a finished bulk load": finished_bulk_load,
-    "an older release": older_release,
     "busy without requests": busy_without_requests,
     "one hot partition": one_hot_partition,
     "lukewarm partitions beside it": lukewarm_beside_one_hot_partition,

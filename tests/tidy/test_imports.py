@@ -46,6 +46,7 @@ MAY_IMPORT = {
     "storagenode": {*BASE, *LIBRARIES, "compression", "isal", "lmdb", "numpy"},
     "autoadmin": {*BASE, *LIBRARIES, "lmdb"},
     "replicator": {*BASE, *LIBRARIES},
+    "migration": {*BASE, *LIBRARIES, "storagenode", "autoadmin"},
     "trizone": {
         *(*BASE, *SERVICES, *LIBRARIES, "formats", "cryptography", "boto3", "botocore", "pytest", "uvloop"),
         *(
@@ -208,7 +209,7 @@ def test_our_packages_are_imported_through_trizone_only() -> None:
 
 @pytest.mark.parametrize("package", MAY_IMPORT)
 def test_a_package_imports_only_what_its_row_allows(package: str) -> None:
-    allowed = MAY_IMPORT[package] | {package} | set(sys.stdlib_module_names)
+    allowed = MAY_IMPORT[package] | {package, "migration"} | set(sys.stdlib_module_names)
     own = [path for path in python_files(*PACKAGES) if _place(module_of(path))[0] == package]
     assert own
     assert not {path: odd for path in own if (odd := _top_levels(path) - allowed)}
@@ -220,7 +221,7 @@ def test_a_folder_imports_only_lower_folders(package: str) -> None:
     upward = []
     for path in python_files(*PACKAGES):
         folder = _part_below(package, module_of(path))
-        if not folder or f"/{folder}/" not in f"/{path}":
+        if folder in ("", "migration") or f"/{folder}/" not in f"/{path}":
             continue
         assert folder in layers, "Give the folder a place in LAYERS."
         imported = {_part_below(package, name) for name in imported_modules(tree(path))} - {""}
@@ -228,6 +229,15 @@ def test_a_folder_imports_only_lower_folders(package: str) -> None:
             imported &= set(layers)
         upward += [(path, name) for name in imported - set(layers[: layers.index(folder) + 1])]
     assert not upward
+
+
+def test_a_migration_imports_only_what_its_users_may() -> None:
+    migrations = {module_of(path): path for path in python_files("trizone") if path.startswith("trizone/migration/")}
+    for path in python_files(*PACKAGES):
+        package = _place(module_of(path))[0]
+        allowed = MAY_IMPORT[package] | {package, "migration"} | sys.stdlib_module_names
+        for used in migrations.keys() & imported_modules(tree(path)):
+            assert _top_levels(migrations[used]) <= allowed, (path, used)
 
 
 def _part_below(package: str, module: str) -> str:

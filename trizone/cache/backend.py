@@ -179,7 +179,7 @@ class RouterBackend:
         except ApiError as error:
             if error.type != NOT_AN_API_ERROR:
                 raise
-            cause = f"{self._client.url} answers with HTTP status {error.status}; it may be too old for a cache"
+            cause = f"{self._client.url} answers with HTTP status {error.status}; it may be no Trizone router"
             raise self._outage(cause) from None
 
 

@@ -25,6 +25,7 @@ from trizone.cluster.runtime.image import (
 )
 from trizone.cluster.runtime.text_files import TextError, closest, parse_toml, read_limited, suggestion
 from trizone.cluster.settings import FORMS, RouterSettings, Settings, SettingsError, check_settings
+from trizone.migration.retired_settings import RETIRED, without_retired
 
 PREFIX = "TRIZONE_"
 PARENT_VARIABLE = "TRIZONE_PARENT"
@@ -77,10 +78,10 @@ def with_values[S: Settings](settings: S, values: Mapping[str, str]) -> S:
     """Override settings with the `values` that apply to this service. Names are written as in files, values as in the
     environment. Raises SettingsError, also for a name that no service knows.
     """
-    every = _names(Settings)
+    every = _names(Settings) | RETIRED.keys()
     for name in values:
         if name.lower() not in every:
-            raise SettingsError(f"{name} stands for no setting.{suggestion(closest(name, every))}")
+            raise SettingsError(f"{name} stands for no setting.{suggestion(closest(name, _names(Settings)))}")
     environment = {PREFIX + name.upper(): value for name, value in values.items()}
     kind = type(settings)
     return _settings(kind, [("", msgspec.to_builtins(settings)), *_from_environment(kind, environment)])
@@ -113,6 +114,7 @@ def implied_by(explicit: dict[str, Any]) -> dict[str, Any]:
 
 def _settings[S: Settings](kind: type[S], layers: Sequence[tuple[str, dict[str, Any]]]) -> S:
     """Merge the layers, of which later ones win, and validate the result. Raises SettingsError."""
+    layers = [(source, without_retired(layer)) for source, layer in layers]
     raw = {name: value for _, layer in layers for name, value in layer.items()}
     explicit = {name for source, layer in layers if source for name in layer}
     raw |= implied_by({name: raw[name] for name in explicit})
@@ -156,12 +158,12 @@ def environment_values(environment: Mapping[str, str]) -> dict[str, str]:
         if not variable.startswith(PREFIX) or variable in _NO_SETTINGS or _ServiceLink.search(variable):
             continue
         name = variable.removeprefix(PREFIX).lower()
-        if name not in every:
+        if name not in every and name not in RETIRED:
             meant = closest(name, every)
             hint = suggestion(meant and PREFIX + meant.upper())
             raise SettingsError(f"The environment variable {variable} stands for no setting.{hint}")
         values[name] = environment[variable]
-    return values
+    return without_retired(values)
 
 
 def _names(kind: type[Settings]) -> set[str]:

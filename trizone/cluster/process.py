@@ -65,9 +65,9 @@ def run_service[S: Settings](service: str, kind: type[S], main: Main[S], argv: S
     return 0
 
 
-async def until_stopped(stop: asyncio.Event, failure: Awaitable[None]) -> None:
-    """Return when `stop` is set, or raise what `failure` raises before that."""
-    works = [asyncio.ensure_future(stop.wait()), asyncio.ensure_future(failure)]
+async def until_stopped(stop: asyncio.Event, *awaited: Awaitable[None]) -> None:
+    """Return when `stop` is set or one of the others ends, and cancel the rest. Raises what that one raises."""
+    works = [asyncio.ensure_future(each) for each in (stop.wait(), *awaited)]
     try:
         done, _ = await asyncio.wait(works, return_when=asyncio.FIRST_COMPLETED)
         for work in done:
@@ -105,8 +105,8 @@ async def _until_signal[S: Settings](settings: S, main: Main[S]) -> None:
         await main(settings, stop)
     except ExceptionGroup as failures:
         for failure in failures.exceptions:
-            if isinstance(failure, TooOldError):
-                raise failure from None  # the cluster needs a newer version, which `run_service` reports in a sentence
+            if isinstance(failure, TooOldError | StartError):
+                raise failure from None  # `run_service` reports these in a sentence
         raise
     finally:
         tasks.cancel()

@@ -76,7 +76,7 @@ class ClusterMonitor:
         # `own_addresses` has one address for each router.
         routers = max(1, len(self._picture.status.own_addresses) if self._picture else 0)
         now, reached = time.monotonic(), {}
-        with contextlib.suppress(ClientError):  # an older router has no history, and `picture` reports an outage
+        with contextlib.suppress(ClientError):  # `picture` reports an outage
             for _ in range(min(TRAFFIC_POLLS_PER_ROUTER * routers, TRAFFIC_POLLS_MAX)):
                 page = self._client.router.ask(TrafficPage, "GET", traffic.PATH)
                 reached[page.router] = now, page
@@ -90,7 +90,7 @@ class ClusterMonitor:
         """Return the time and text of the routers' audit records, and a note for each silent router. Blocks."""
         try:
             collected = audit_records(self._client.routers)
-        except ClientError:  # an older router has no records, and `picture` reports an outage or a refusal
+        except ClientError:  # `picture` reports an outage or a refusal
             return []
         notes = [(time.time(), f"Changes may be missing here. {each}") for each in collected.problems]
         return [(each.time, str(each)) for records in collected.by_router.values() for each in records] + notes
@@ -148,8 +148,7 @@ class ClusterMonitor:
         if faults is not None:
             with contextlib.suppress(ClientError):  # the next picture asks again
                 for node in set(nodes) - self._killable.keys():
-                    # An older cluster refuses every check, which says nothing about its supervisor.
-                    self._killable[node] = self._accepts("kill", node) or not self._accepts("freeze", node)
+                    self._killable[node] = self._accepts("kill", node)
         unkillable = frozenset(node for node in nodes if not self._killable.get(node, True))
         return ClusterPicture(status, faults, self._steps(), unkillable)
 
@@ -165,7 +164,7 @@ class ClusterMonitor:
     def _steps(self) -> list[str]:
         try:
             return self._client.router.ask(list[str], "GET", STEPS_PATH, timeout_s=FAULTS_TIMEOUT_S)
-        except ClientError:  # an older router, or one that allows no faults
+        except ClientError:  # a router that allows no faults
             return []
 
     def _active_faults(self) -> list[FaultStatus] | None:

@@ -203,7 +203,7 @@ def _state_of(table: Table, entry: RegionReplica) -> str:
     match link.state:
         case "BROKEN":
             tombstones = ", and no tombstones are kept for it" if link.lacks_tombstones else ""
-            return f"{name} has a gap{tombstones}. It is refilled when both answer, unless one runs 0.5.0 or older."
+            return f"{name} has a gap{tombstones}. It is refilled when both answer."
         case "REFILLING" if link.trusted:
             return f"{name} is being refilled. An operator has trusted {' and '.join(link.trusted)}."
         case "REFILLING":

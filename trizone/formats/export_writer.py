@@ -46,8 +46,8 @@ class ExportState(msgspec.Struct, frozen=True, omit_defaults=True):
     `position` is where the source resumes. `fraction`, `items` and `size` measure the progress up to there.
     `receipt` names the last complete data file's receipt, and is empty before the first.
     `written` says that all data files are complete, and `published` that the manifests are too.
-    `ahead` is the state after a later file, whose last records came from its `source` and are not verified yet. An
-    older router ignores it, and so resumes at verified records. Its own checkpoints lack `is_verified`.
+    `ahead` is the state after a later file, whose last records came from its `source` and are not verified yet.
+    The checkpoints of release 0.6.0 and older lack `is_verified`.
     """
 
     position: bytes = b""

@@ -49,12 +49,12 @@ class Beat:
 class BeatReply:
     """The reply to a beat. `unfollowed`: its partitions, packed as `<Q`, that are not followed in the listed epoch.
 
-    `lease`: the seconds that the sender promises. An older release says 0, and promises the lease without its scale.
+    `lease`: the seconds that the sender promises.
     """
 
     sequence: int
     unfollowed: bytes
-    lease: float = 0.0
+    lease: float
 
 
 class ReceivedBeat(NamedTuple):
@@ -77,7 +77,7 @@ class LeaderBeats:
 
     def __init__(self, first_sequence: int = 0, timing: Timing | None = None) -> None:
         self.timing = timing or Timing()
-        self.promised_s = self._unscaled_lease = self.timing.lease / self.timing.scale
+        self.promised_s = self.timing.lease / self.timing.scale
         """The lease of the peer's last answer."""
         self.last_answer_at = NEVER
         self.changed = False
@@ -165,7 +165,7 @@ class LeaderBeats:
                 refused[partition] = self.confirmed_at(partition, epoch)
         self._refused = refused
         self._answered_sequence, self._answered_sent_at = reply.sequence, sent_at
-        self.promised_s = reply.lease or self._unscaled_lease
+        self.promised_s = reply.lease
         shortfall_s = self.timing.lease - self.promised_s
         self._confirmed_at = sent_at - shortfall_s if shortfall_s > 0 else sent_at
         for sequence in [sequence for sequence in self._sent_at if sequence <= reply.sequence]:

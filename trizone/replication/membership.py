@@ -8,8 +8,6 @@ import struct
 from dataclasses import dataclass
 from itertools import chain
 
-_FORMAT_VOTERS = 1
-"""The first format, which lists only voters."""
 _FORMAT = 2
 _HEAD = struct.Struct("<BQH")
 _SIZES = struct.Struct("<HH")
@@ -109,11 +107,9 @@ class Membership:
 
     @classmethod
     def decode(cls, data: bytes) -> Membership:
-        """Decode the output of `encode`, or the first format. Raises ValueError for anything else."""
+        """Decode the output of `encode`. Raises ValueError for anything else."""
         try:
             form, version, count = _HEAD.unpack_from(data)
-            if form == _FORMAT_VOTERS:
-                return cls(_ids(data, _HEAD.size, count, whole=True), version)
             if form != _FORMAT:
                 raise ValueError("not a membership of a known format")
             old_count, member_count = _SIZES.unpack_from(data, _HEAD.size)
@@ -134,8 +130,6 @@ UNKNOWN = Membership(())
 """The initial membership of a replica that joins an existing partition."""
 
 
-def _ids(data: bytes, at: int, count: int, *, whole: bool = False) -> tuple[int, ...]:
-    """Unpack `count` ids at offset `at`. With `whole`, they must end the data."""
-    if whole and len(data) != at + 8 * count:
-        raise ValueError("a membership of another length than it says")
+def _ids(data: bytes, at: int, count: int) -> tuple[int, ...]:
+    """Unpack `count` ids at offset `at`."""
     return struct.unpack_from(f"<{count}Q", data, at)

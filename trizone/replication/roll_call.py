@@ -56,9 +56,8 @@ class RollCall:
         return _COUNTS.pack(self.run, self._at_start, self.flushes, *self.heard.get(peer, _NOTHING))
 
     def hear(self, peer: int, counts: bytes) -> bool:
-        """Process a message's flush counts, and return whether the message may be used. Older releases send none."""
+        """Process a message's flush counts, and return whether the message may be used."""
         if len(counts) < _COUNTS.size:
-            self.answered.add(peer)
             return not self.has_forgotten
         # `own_run` and `own_flushes` are what the peer has heard of this process.
         run, at_start, flushes, own_run, own_flushes = _COUNTS.unpack_from(counts)

@@ -19,6 +19,7 @@ from trizone.cluster.security.access import REPLICATOR
 from trizone.cluster.settings import ReplicatorSettings
 from trizone.cluster.system.watchdog import watchdog
 from trizone.cluster.timekeeping.agreed_clock import AgreedClock
+from trizone.migration.start_guard import StartGuard
 from trizone.replicator.service import Replicator
 from trizone.replicator.status import JournalMetrics, ReplicatorMetrics
 
@@ -36,7 +37,12 @@ async def serve(settings: ReplicatorSettings, stop: asyncio.Event) -> None:
     certificates = CertificateWatch(clock.calendar)
     status = StatusServer(registry, lambda: replicator.ready)
     transport.also_serve(METHODS[REPLICATOR], ProcessReporter(settings, status.metrics).answer)
+    guard = StartGuard(transport, settings, settings.auto_admins)
     try:
+        await replicator.catalog.refresh()
+        await until_stopped(stop, guard.check(replicator.catalog.topology))
+        if stop.is_set():
+            return
         await faults.start(replicator.time_keeper)
         await replicator.start()
         registry.register(ReplicatorMetrics(replicator))
@@ -48,7 +54,7 @@ async def serve(settings: ReplicatorSettings, stop: asyncio.Event) -> None:
         _log.info("replicator of %s serves at %s", settings.region, replicator.address)
         with watchdog(settings.watchdog_seconds):
             # `refused` raises TooOldError once the cluster requires a newer version than this process runs.
-            await until_stopped(stop, replicator.catalog.refused())
+            await until_stopped(stop, replicator.catalog.refused(), guard.watch(lambda: replicator.catalog.topology))
     finally:
         await replicator.stop()
         await faults.stop()

@@ -20,7 +20,7 @@ from trizone.dynamo.link_states import explanation, is_paused, restored_regions
 from trizone.dynamo.regions import NOT_READY
 from trizone.dynamo.table import RegionReplica, Table
 from trizone.replicator.missing_rows import MissingRow, judge
-from trizone.replicator.naming import NotInRegionError, PartitionCaller, checked_number, named_link, succeeded
+from trizone.replicator.naming import NotInRegionError, PartitionCaller, named_link, succeeded
 
 ATTEMPTS_MAX: Final = 5
 """Maximum attempts at a request while the table keeps changing."""
@@ -122,7 +122,7 @@ class RegionApplier:
         self, request: regions_pb2.ApplyRequest, entry: RegionReplica, rows: _Rows
     ) -> list[storage_pb2.RegionalWrite]:
         """Return the turns in which one partition takes its rows."""
-        number = checked_number(self._catalog.topology, entry)
+        number = entry.number
         writes = [
             storage_pb2.RegionalWrite(
                 # A restored sender uses its positions again, so each refill counts them under a life of its own.
@@ -147,7 +147,7 @@ class RegionApplier:
         if request.mode == _Mend.REMOVE:
             await self._saver.save(table, entry, rows)
             rows = tombstones_for(rows)
-        # An older release knows no mode, and compares whatever state the link is in.
+        # The link may have broken since the other region began its comparison.
         checks_floor = request.mode != _Mend.COPY or entry.link.state != "INTACT"
         doubted = await self._write(table, entry, rows, request, reply, checks_floor=checks_floor)
         kept = []
@@ -180,7 +180,7 @@ class RegionApplier:
         shared = storage_pb2.RegionalWrite(
             read_ms=request.read_ms,
             delivered=request.delivered,
-            number=checked_number(self._catalog.topology, entry),
+            number=entry.number,
             checks_floor=checks_floor,
             restored=sorted({*request.restored, *restored_regions(table)} - {self._region}),
         )

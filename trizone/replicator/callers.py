@@ -10,6 +10,7 @@ from typing import Final
 
 import msgspec
 
+from trizone.cluster.features import FLOOR_LEVEL
 from trizone.cluster.identity.checked_transport import CheckedTransport
 from trizone.cluster.identity.questions import Questions, first_reply
 from trizone.cluster.identity.rules import RefusalCause, check_cluster, refusal
@@ -17,7 +18,7 @@ from trizone.cluster.identity.vouching import Vouching
 from trizone.cluster.net.envelope import Envelope, Introduction
 from trizone.cluster.net.transport import CallRefusedError
 from trizone.cluster.security.access import REGIONS
-from trizone.replicator.peers import PeerRegions
+from trizone.replicator.peers import PeerError, PeerRegions
 
 METHOD: Final = "Regions/Vouch"
 CALL_TIMEOUT_S: Final = 3.0
@@ -43,6 +44,7 @@ class Callers:
             await self._vouching.check(sender)
         elif method != METHOD:
             await self._check_region(sender)
+            await self._check_level(method, sender)
 
     async def vouch(self, message: bytes) -> bytes:
         """Regions/Vouch: say whether the process that the message introduces is of this cluster."""
@@ -66,6 +68,17 @@ class Callers:
             listed = ", ".join(sorted(self._peers.addresses(sender.region)))
             finding = f"region {sender.region} is the cluster at {listed}, and it belongs to another"
             raise refusal(RefusalCause.COPY, self._transport.introduction(), sender, finding)
+
+    async def _check_level(self, method: str, sender: Introduction) -> None:
+        """Refuse a region below the floor. An exchange passes, since regions ask for each other's level with it."""
+        if sender.required_level:
+            self._peers.hear_level(sender.region, sender.required_level)
+        if method != "Regions/Exchange":
+            try:
+                await self._peers.admit(sender.region, CALL_TIMEOUT_S)
+            except PeerError as error:
+                finding = f"its region may run below feature level {FLOOR_LEVEL}. {error}"
+                raise refusal(RefusalCause.TOO_OLD, self._transport.introduction(), sender, finding) from None
 
     async def _ask(self, sender: Introduction) -> None:
         message, to = msgspec.json.encode(sender), Envelope(region=sender.region)

@@ -33,7 +33,7 @@ from trizone.dynamo.link_states import is_paused
 from trizone.dynamo.regions import NOT_READY, replica_of
 from trizone.dynamo.table import RegionReplica, Table
 from trizone.replicator.attesting import Attestations, RegionAttester, without_floors
-from trizone.replicator.naming import checked_number, name_for
+from trizone.replicator.naming import name_for
 from trizone.replicator.peers import PeerError, PeerRegions
 from trizone.replicator.status import LinkState
 
@@ -180,7 +180,7 @@ class Link:
             self._has_seen_seal = True
             self._host.update_links()  # the partition has split, and its children need links
         await self._confirm(table, entry, partition)
-        if checked_number(self._host.topology, entry) and self._host.clock.boottime() >= self._roll_call_at:
+        if self._host.clock.boottime() >= self._roll_call_at:
             await self._roll_call(table, entry, partition)
         if self.state.went_back:
             return STANDBY_INTERVAL_S
@@ -288,7 +288,7 @@ class Link:
 
     async def _announce(self, table: Table, entry: RegionReplica, partition: Partition) -> None:
         """Tell the region once that it has everything up to the cursor."""
-        if self._has_announced or entry.link.state != "INTACT" or not self._host.attester.heals(entry.region):
+        if self._has_announced or entry.link.state != "INTACT":
             return
         state = await self._poll_backlog(table, partition)
         if not state.HasField("term") or state.term != self._term:
@@ -305,12 +305,11 @@ class Link:
     ) -> None:
         """Send the changes, after adding those that follow them if the link is behind.
 
-        Requests stay small after a failure, which may have been a timeout, and for a region of an older release, which
-        would apply a large one in a single turn.
+        Requests stay small after a failure, which may have been a timeout.
         """
         slots = self._host.large_requests[entry.region]
         is_wanted = _has_more(changes) and not self._failures and not self.state.parked
-        if not is_wanted or slots.locked() or not self._host.attester.heals(entry.region):
+        if not is_wanted or slots.locked():
             await self._send(table, entry, changes)
             return
         async with slots:

@@ -17,7 +17,6 @@ from trizone.dynamo.table import Table
 from trizone.replicator.naming import (
     NotInRegionError,
     PartitionCaller,
-    checked_number,
     named_link,
     succeeded,
 )
@@ -84,7 +83,7 @@ class RangeReader:
 
     def _named(self, name: regions_pb2.TableName) -> tuple[Table, int]:
         table, entry = named_link(self._requests.topology, self._region, name)
-        return table, checked_number(self._requests.topology, entry)
+        return table, entry.number
 
     async def _sum_here(
         self, table: Table, number: int, range_: regions_pb2.Range, tombstones: bool, items_max: float

@@ -4,7 +4,7 @@ The replicator that gets the command passes it on to the table's other regions. 
 `refills.py` does the rest. Both commands may be repeated.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.wire import regions_pb2
@@ -19,7 +19,7 @@ from trizone.replicator.rejoining import SEPARATED, are_related, rejoining_entri
 
 
 class LinkRepairs:
-    """`remote_tables` has the tables of each region that answers. `heals(region)` says whether it can be refilled."""
+    """`remote_tables` has the tables of each region that answers."""
 
     def __init__(
         self,
@@ -28,14 +28,12 @@ class LinkRepairs:
         peers: PeerRegions,
         clock: Clock,
         remote_tables: Mapping[str, Mapping[str, Table]],
-        heals: Callable[[str], bool],
     ) -> None:
         self._cluster_id = cluster_id
         self._catalog = catalog
         self._peers = peers
         self._clock = clock
         self._remote_tables = remote_tables
-        self._heals = heals
 
     async def repair(self, request: regions_pb2.RepairRequest) -> regions_pb2.RepairReply:
         """Serve `Regions/Repair`, from the command line."""
@@ -69,10 +67,10 @@ class LinkRepairs:
             raise validation(f"{unknown[0]} is none of the regions of table {table.name} ({regions})")
         if 1 < len(set(trusted)) <= len(others):  # one link would remove an item that another is to keep
             raise validation(f"Only one region of table {table.name} can be trusted, or all of them")
-        return table, [region for region in others if region in self._remote_tables and self._heals(region)]
+        return table, [region for region in others if region in self._remote_tables]
 
     def _plan_rejoin(self, table: Table) -> tuple[Table, list[str]]:
-        """As `_plan_trust`. Every region must understand the new entries: an older release would delete its table."""
+        """As `_plan_trust`."""
         related = [table]
         for entry in table.replicas:
             if entry.region not in self._peers.regions or entry.state not in (*PRESENT, *SEPARATED):
@@ -83,9 +81,8 @@ class LinkRepairs:
             if remote is not None and are_related(table, remote):
                 related.append(remote)
         members = {entry.region for each in related for entry in receiving_regions(each)}
-        for region in sorted(members | {each.region for each in related}):
-            if region != table.region and not self._heals(region):
-                raise validation(f"Regions {table.region} and {region} must both finish their upgrade to 0.6.0 first")
+        if silent := sorted(members - {table.region} - self._remote_tables.keys()):
+            raise validation(f"Region {silent[0]} does not answer")
         if len(related) == 1:
             raise validation(f"No other region has a former replica of table {table.name}")
         entries = rejoining_entries(related, entry_time_ms(self._clock))

@@ -45,7 +45,7 @@ def dry_run(context: RequestContext, name: str, request: dict[str, Any], table: 
             return with_recovery(table, body["PointInTimeRecoverySpecification"])
         case "PutResourcePolicy":
             stored = attachments_of(table, body["ResourceArn"]).resource_policy if table else ""
-            check_enforceable(check_policy(body["Policy"], context), stored, context)
+            check_enforceable(check_policy(body["Policy"]), stored, context)
         case "lambda:CreateEventSourceMapping":
             new_mapping(body, "", Arns(context.region, context.account_id))
     return table

@@ -16,7 +16,7 @@ from trizone.api.members import batch_items
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.cost import Cost, write_cost
 from trizone.cluster.failures import error_of
-from trizone.cluster.requests.call import StalePlanError, TableLockedError
+from trizone.cluster.requests.call import TableLockedError
 from trizone.cluster.requests.writes import PlainPut
 from trizone.cluster.runtime.steps import Steps, map_steps
 from trizone.cluster.wire import storage_pb2
@@ -212,8 +212,6 @@ def _of_group(group: list[_WriteTarget], result: storage_pb2.Reply | ApiError, *
     all have succeeded. An error of the whole call holds for every member.
     """
     if isinstance(result, ApiError) or not result.HasField("transact"):
-        if len(group) > 1 and not isinstance(result, ApiError) and result.HasField("write"):
-            raise StalePlanError  # this answers only the first member: an earlier try was above our feature level
         return [result] * len(group)
     if not (old_sizes := result.transact.old_sizes):
         return result.transact.results

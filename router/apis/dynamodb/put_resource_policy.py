@@ -17,7 +17,7 @@ from trizone.router.tables.table_changes import change_table
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     """Create or replace the policy."""
-    policy = policies.check_policy(body["Policy"], context)
+    policy = policies.check_policy(body["Policy"])
 
     def change(table: Table) -> Table:
         policies.check_revision(table, body)

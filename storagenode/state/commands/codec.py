@@ -9,7 +9,7 @@ Layout, little endian and with sizes in bytes, after one byte of format version 
   tombstone for a delete) and the reply, as the serialized `WriteReply` that a retried request is answered with.
 * TAGGED_WRITE: as WRITE, followed by the tagged id (8) of a first attempt.
 * SCHEMA: the table's description as JSON. It is the only way in which apply learns of a schema.
-* WRITES, GROUP, TRANSACT: see `writes`.
+* WRITES: see `writes`. GROUP and TRANSACT are only read: see trizone/migration/old_entries.py.
 * PREPARE, COMMIT, CANCEL: see `transactions`.
 * PREPARES, COMMITS: see `transaction_groups`.
 * INDEX_WRITE, READ, TOUCH: see `indexes`.
@@ -33,6 +33,7 @@ from collections.abc import Callable
 
 import msgspec
 
+from trizone.migration import old_entries
 from trizone.storagenode.state import clock_history, expiry, lineage, received, terms
 from trizone.storagenode.state.changes import stream_jumps, stream_shards
 from trizone.storagenode.state.commands import blocks, forgetting, indexes, transactions
@@ -113,8 +114,8 @@ _DECODERS: dict[bytes, Callable[[bytes], Command]] = {
     bytes((FORMAT_VERSION, TAGGED_WRITE)): _decode_write,
     bytes((FORMAT_VERSION, SCHEMA)): lambda payload: SchemaCommand(payload[2:]),
     bytes((FORMAT_VERSION, writes_command.WRITES)): writes_command.decode_writes,
-    bytes((FORMAT_VERSION, writes_command.GROUP)): writes_command.decode_group,
-    bytes((FORMAT_VERSION, writes_command.TRANSACT)): writes_command.decode_transact,
+    bytes((FORMAT_VERSION, old_entries.GROUP)): old_entries.decode_group,
+    bytes((FORMAT_VERSION, old_entries.TRANSACT)): old_entries.decode_transact,
     bytes((FORMAT_VERSION, transactions.PREPARE)): transactions.decode_prepare,
     bytes((FORMAT_VERSION, transactions.COMMIT)): transactions.decode_finish,
     bytes((FORMAT_VERSION, transactions.CANCEL)): transactions.decode_finish,

@@ -8,6 +8,8 @@ from tests.chaos.harness.http_client import Refused
 from tests.chaos.harness.load import Load, under_load, values_found
 from tests.support.waiting import eventually_async
 
+EARLIER_RELEASES = ("49acb17", "288832b", "81e4d903", "9000b285", "edb68f94", "94c48c3d")
+LAST_RELEASE = "edc96e61"
 WRITERS, WRITES_PER_STEP = 4, 100
 
 
@@ -50,3 +52,13 @@ async def faults(region: Deployment, load: Load) -> list[str]:
     except Refused as error:
         return [str(error)]
     return load.ledger.faults_of_items(items) + load.ledger.faults_of_counters(counters)
+
+
+async def replicated(region: Deployment, load: Load) -> None:
+    found: list[str] = []
+
+    async def complete() -> bool:
+        found[:] = await faults(region, load)
+        return not found
+
+    await eventually_async(complete, "the region has every write", found)

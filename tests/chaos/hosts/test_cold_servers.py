@@ -54,9 +54,9 @@ async def test_servers_reboot_with_a_table_of_twice_a_nodes_memory(machines, fir
     await create_table(client)
     async with under_load(load := Load(), [client] * 2, seed=1):
         await back_up_by_timer(servers[0])
-        if first_version != ROOT:
-            await upgrade(machines, first_version)
     assert load.failed == []
+    if first_version != ROOT:
+        await upgrade(machines)
 
     for server in servers:
         await server.shell(f"systemctl set-property trizone@storagenode MemoryMax={MEMORY_BYTES}")
@@ -108,24 +108,18 @@ async def back_up_by_timer(server):
     assert (await server.shell(f"trizone cluster backup --list {CONFIG}")).count("scheduled") == 1
 
 
-async def upgrade(machines, former):
-    """Follow "Process by process" in docs/running/upgrades.md. One server first tries the way back."""
+async def upgrade(machines):
+    """Follow "From a release before 0.7.0" in docs/running/upgrades.md."""
     servers = [machines[host] for host in FIRST]
     await servers[0].shell(CHECK)
     assert await pythons_of(servers[0]) == {"python3.11"}
-    await change_python(machines.values(), ROOT)
-    await servers[0].shell(f"trizone cluster upgrade hold {CONFIG}")
-    for running, following in (("python3.14", former), ("python3.11", ROOT)):
-        for role in METRICS_PORTS:
-            await restart(servers[1], role)
-        assert await pythons_of(servers[1]) == {running}
-        await change_python([servers[1]], following)
+    units = " ".join(f"trizone@{role}" for role in METRICS_PORTS)
     for server in servers:
-        await server.shell(f"rm -r {REPRIEVE}; systemctl daemon-reload")
-    for role in METRICS_PORTS:
-        for server in servers:
-            await restart(server, role)
-    await servers[0].shell(f"trizone cluster upgrade finish {CONFIG}")
+        await server.shell(f"systemctl stop {units}; rm -r {REPRIEVE}; systemctl daemon-reload")
+    await change_python(machines.values(), ROOT)
+    for server in servers:
+        await server.shell(f"systemctl start {units}")
+    await servers[0].shell(f"until trizone cluster upgrade finish {CONFIG}; do sleep 1; done")
     await servers[0].shell(CHECK)
     for server in servers:
         assert await pythons_of(server) == {"python3.14"}

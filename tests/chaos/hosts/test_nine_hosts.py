@@ -1,6 +1,6 @@
 """The manual's procedures on nine servers in three zones, under load from boto3 with its default retries.
 
-The cluster starts as release 288832b with TLS, authentication and an S3 archive. Encryption comes with the upgrade.
+The cluster starts as release edc96e61 with TLS, authentication and an S3 archive. Encryption comes with the upgrade.
 """
 
 import asyncio
@@ -44,7 +44,7 @@ ENCRYPTING_S_MAX = 40 + 90 + 10
 
 @pytest.fixture
 def old(tmp_path: Path) -> Path:
-    return release("288832b", tmp_path / "source")
+    return release("edc96e61", tmp_path / "source")
 
 
 @pytest.fixture

@@ -5,7 +5,6 @@ import uuid
 import pytest
 
 from tests.integration.threaded_services import ThreadedServices
-from trizone.cluster.requests.node_lanes import NodeLanes
 from trizone.router import gateway
 from trizone.router.apis.dynamodb import batch_write_item
 from trizone.router.core.context import RequestContext
@@ -27,14 +26,13 @@ class RetriedBatch:
             AttributeDefinitions=[{"AttributeName": each, "AttributeType": "S"} for each in ("pk", "sk")],
         )
 
-    def send(self, *, cut=0, members=MEMBERS, multi_writes=True):
+    def send(self, *, cut=0, members=MEMBERS):
         """`cut` groups the members as the router does after a split before that member."""
         requests = [{"PutRequest": {"Item": {**key, "by": {"S": "batch"}}}} for key in self._keys[:-1]]
         requests.append({"DeleteRequest": {"Key": self._keys[-1]}})
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(RequestContext, "_source", lambda _: self._table.encode())
             patch.setattr(gateway, "may_be_retry", lambda _: self._is_retry)
-            patch.setattr(NodeLanes, "_enabled", lambda *_: multi_writes)
             if cut:
                 patch.setattr(batch_write_item, "_grouped", lambda places, _: [places[:cut], places[cut:]])
             items = {self._table: requests[:members]}
@@ -75,12 +73,3 @@ def test_a_retry_writes_only_the_members_that_did_not_arrive(batch):
     batch.overwrite()
     batch.send()
     assert batch.last_writers() == ["put"] * 3 + ["batch"] * 2
-
-
-@pytest.mark.parametrize("level_has_risen", [False, True])
-def test_a_batch_from_below_the_feature_level_is_not_written_again(batch, level_has_risen):
-    batch.send(multi_writes=False)
-    assert batch.last_writers() == ["batch"] * (MEMBERS - 1)
-    batch.overwrite()
-    batch.send(multi_writes=level_has_risen)
-    assert batch.last_writers() == ["put"] * MEMBERS

@@ -10,7 +10,6 @@ import pytest
 from tests.integration.api.streams import all_records, arn_of, create, failure, follow, iterators, key, shards_of
 from tests.integration.threaded_services import WAIT_S, ThreadedServices, client_of
 from tests.support.waiting import eventually_async
-from trizone.cluster.catalog.topology import Topology
 from trizone.storagenode.core.load_level import NodeJob
 from trizone.storagenode.feeds.feed import Consumer
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
@@ -122,12 +121,10 @@ def test_shards_are_the_same_after_elections_restarts_and_a_changed_setting(clus
 
 def test_shards_from_before_the_upgrade_keep_their_ids_and_iterators(cluster, monkeypatch):
     with monkeypatch.context() as old:
-        old.setattr(Topology, "enabled", lambda *_: False)
+        old.setattr("trizone.router.apis.dynamodb.create_table.with_shard_format", lambda table, _: table)
         table = create(cluster.client)
         arn = arn_of(cluster.client, table)
         early = iterators(cluster.streams, arn)
-        for node in cluster.services.nodes:
-            cluster.run(rollover(node, 0, DAY).check_all())
         write(cluster, table, 0)
         assert len(shards_of(cluster.streams, arn)) == PARTITIONS
     cluster.client.update_table(TableName=table, DeletionProtectionEnabled=True)

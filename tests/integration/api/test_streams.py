@@ -12,8 +12,6 @@ from botocore.exceptions import ClientError
 
 from tests.integration.api.streams import all_records, arn_of, create, failure, follow, iterators, key, shards_of
 from trizone import Cluster
-from trizone.cluster.catalog.topology import Topology
-from trizone.cluster.features import Feature
 
 INVALID = "One or more parameter values were invalid: "
 
@@ -411,7 +409,7 @@ def test_a_stream_from_before_an_upgrade_keeps_its_ending_numbers(monkeypatch):
     with Cluster(lazy_partitions=False) as cluster:
         client, streams = cluster.client(), cluster.client("dynamodbstreams")
         with monkeypatch.context() as older:
-            older.setattr(Topology, "enabled", lambda _, feature: feature < Feature.EXACT_SHARD_ENDS)
+            older.setattr("trizone.router.apis.dynamodb.create_table.with_shard_format", lambda table, _: table)
             arn = arn_of(client, table := create(client))
         client.put_item(TableName=table, Item=key("a"))
         client.update_table(TableName=table, StreamSpecification={"StreamEnabled": False})

@@ -19,9 +19,7 @@ from trizone.__main__ import main
 from trizone.cluster.archive.catalog_copy import CatalogCopy
 from trizone.cluster.archive.encoding import ArchiveDamagedError, decode_document
 from trizone.cluster.archive.stack_copy import StackCopy
-from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.encryption.envelope import is_sealed
-from trizone.cluster.features import Feature
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.requests.call import Call
 from trizone.cluster.wire import storage_pb2
@@ -315,31 +313,23 @@ def test_a_backup_is_neither_overwritten_nor_deleted_in_place_of_another_of_its_
         assert site.restore("nightly")["table", "orders"]["state"] == "restored"
 
 
-def test_auto_admin_relays_no_call_for_a_users_table_and_an_unfinished_upgrade_is_named(site, monkeypatch):
+def test_auto_admin_relays_no_call_for_a_users_table(site):
     async def query_orders(admin):
         rows = RelayedRows(admin, await admin.topology())
         await rows.call(Call(rows.topology.table_named("orders"), ALL_KEYS.low, storage_pb2.Query()))
 
-    enabled = Topology.enabled
-    with site.cluster("old") as client:
+    with site.cluster("old"):
         site.deploy("shop", Orders=samples.table(TableName="orders", **samples.STREAM), Audit=samples.mapping())
         with pytest.raises(ClientError, match="only queries the rows of stacks"):
             connect(site.folder / "old").with_admin(query_orders)
-        site.command("cluster", "backup", "nightly")
-        monkeypatch.setattr(Topology, "enabled", lambda *asked: asked[1] != Feature.STACK_BACKUPS and enabled(*asked))
-        assert "the backup holds no stacks" in site.command("cluster", "backup", "upgrading")
-        client.delete_table(TableName="orders")
-        states = {kind: each["state"] for (kind, _), each in site.restore("nightly", code=1).items()}
-        assert states == {"table": "restored", "mapping": "failed", "stack": "failed"}
 
 
-@pytest.mark.parametrize(("level", "has_exact_ends"), [(32, False), (33, True)])
-def test_a_restored_stream_has_exact_ends_only_if_the_feature_level_allows_them(site, level, has_exact_ends):
-    with site.cluster("held", "--set", f"feature_level_max={level}") as client:
+def test_a_restored_stream_has_exact_ends(site):
+    with site.cluster("held") as client:
         site.deploy("shop", Orders=samples.table(TableName="orders", **samples.STREAM))
         site.command("cluster", "backup", "nightly")
         site.command("stack", "delete", "shop")
         eventually(lambda: not client.list_tables()["TableNames"])
         site.restore("nightly")
         stream = connect(site.folder / "held").with_admin(lambda admin: admin.topology()).table_named("orders").stream
-        assert (stream.dated_shards, stream.exact_ends) == (True, has_exact_ends)
+        assert (stream.dated_shards, stream.exact_ends) == (True, True)

@@ -9,8 +9,6 @@ from trizone import Cluster
 from trizone.cache.backend import DECISION_S, RouterBackend
 from trizone.cluster.cache_routes import PATH
 from trizone.cluster.cache_settings import CacheSettings
-from trizone.cluster.catalog.topology import Topology
-from trizone.cluster.features import Feature
 from trizone.cluster.net.http_client import HttpClient
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.dynamo.errors import ApiError
@@ -48,12 +46,9 @@ async def test_at_a_limit_only_known_lists_are_accepted(backend, monkeypatch, li
     assert await backend.load_list(4) is None
 
 
-async def test_a_list_is_refused_if_it_is_too_long_or_the_cluster_too_old(backend, monkeypatch):
+async def test_a_list_is_refused_if_it_is_too_long(backend):
     with pytest.raises(ApiError, match="at most"):
         await backend.store_list(5, ["n" * dax_service.LIST_BYTES_MAX])
-    monkeypatch.setattr(Topology, "enabled", lambda _, feature: feature < Feature.DAX_LISTS)
-    with pytest.raises(ApiError, match="upgraded"):
-        await backend.store_list(5, ["n"])
 
 
 async def test_errors_carry_the_item_and_the_reasons(backend):

@@ -10,11 +10,7 @@ from tests.integration.faults.programs import MANY_RETRIES, NO_RETRIES, create_t
 from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.autoadmin import fault_controller
-from trizone.cluster.catalog.topology import Topology
-from trizone.cluster.faults.model import Fault
-from trizone.cluster.features import Feature
 from trizone.faults import FaultError
-from trizone.router.faults.validation import check_fault
 from trizone.toolkit.client import connect
 from trizone.toolkit.client.target import parse_endpoint
 
@@ -94,10 +90,3 @@ def test_bad_options_are_refused(trizone_faults, monkeypatch, kind, options, pro
     with pytest.raises(FaultError, match=problem):
         trizone_faults.add(kind, **options)
     assert trizone_faults.list() == []
-
-
-@pytest.mark.parametrize("kind", ["slow-disk", "slow-node", "cut-link"])
-def test_they_are_refused_while_an_older_release_may_run(kind):
-    older = Topology("old", feature_level=Feature.SICKNESS_FAULTS - 1)
-    with pytest.raises(FaultError, match="have been upgraded"):
-        check_fault(Fault(kind), older, {}, ())

@@ -14,15 +14,12 @@ from tests.support.launching import called
 from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.autoadmin import fault_controller
-from trizone.cluster.catalog.topology import Topology
-from trizone.cluster.features import Feature
 from trizone.cluster.net.aws_client import AwsClient
 from trizone.cluster.runtime.clock import AdvancingClock
 from trizone.cluster.security.signing import SigningKey
 from trizone.cluster.timekeeping import keeper, reporting
 from trizone.cluster.timekeeping.agreed_clock import AgreedClock
-from trizone.faults import Fault, FaultError
-from trizone.router.faults.validation import check_fault
+from trizone.faults import FaultError
 from trizone.testing.embedded import advancing
 
 HOUR = 3_600
@@ -161,12 +158,6 @@ def test_bad_options_are_refused(trizone_faults, monkeypatch, process, offset, p
     monkeypatch.setattr(fault_controller, "CONNECT_TIMEOUT_S", 0)
     with pytest.raises(FaultError, match=problem):
         trizone_faults.wrong_clock(process, offset)
-
-
-def test_it_is_refused_while_an_older_release_may_run():
-    older = Topology("old", feature_level=Feature.AGREED_TIME - 1)
-    with pytest.raises(FaultError, match="have been upgraded"):
-        check_fault(Fault("wrong-clock", process=FIRST, offset=60), older, {}, ())
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,6 @@ from trizone import Cluster
 from trizone.__main__ import main, parser
 from trizone.cli.stacks.commands import template_argv
 from trizone.cli.up import _add_environment
-from trizone.cluster.features import Feature
 from trizone.errors import RefusedError
 from trizone.toolkit.client.stacks import ItemsAtRiskError, StackClient, StackSource
 
@@ -294,16 +293,6 @@ def test_up_deploys_before_the_seed_and_keeps_items(template, tmp_path):
     assert f"trizone stack deploy {template} --data={tmp_path / 'data'}\n" in refused.stderr
     with running(*options) as up:
         up.line_with("is up to date")
-
-
-@pytest.mark.slow
-def test_the_first_start_after_an_upgrade_waits_for_the_feature_level(template, tmp_path):
-    options = ["--port=0", f"--data={tmp_path / 'data'}", "--set=log_segment_bytes=1048576"]
-    options.append("--regions=us-east-1,eu-west-1")
-    with running(*options, f"--set=feature_level_max={Feature.STACKS - 1}") as up:
-        up.line_with("ready")
-    with running(*options, f"--stack={template}") as up:
-        up.line_with("is deployed", 90)
 
 
 def test_the_container_takes_its_stack_from_a_variable(monkeypatch):

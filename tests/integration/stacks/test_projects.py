@@ -14,8 +14,6 @@ from tests.support.samples.stacks import STREAM, TTL, mapping, nested, table, te
 from tests.support.strict import both_positions
 from trizone import Cluster
 from trizone.__main__ import main
-from trizone.cluster.catalog.topology import Topology
-from trizone.cluster.features import Feature
 from trizone.dynamo.strict import StrictRule
 
 pytestmark = pytest.mark.extended
@@ -176,15 +174,6 @@ def test_amplifys_table_is_made_with_its_index_and_stream(cluster, folder, name)
     assert (cluster.deploy(folder).tables, sources(cluster, name)) == ({"Post": name}, [name])
     (index,) = cluster.client().describe_table(TableName=name)["Table"]["GlobalSecondaryIndexes"]
     assert (index["IndexName"], cluster.deploy(folder).changed) == ("byId", False)
-
-
-def test_amplifys_table_waits_until_all_routers_know_it(folder, monkeypatch):
-    write(folder, {"template.json": template(Post={**table(), "Type": "Custom::AmplifyDynamoDBTable"})})
-    monkeypatch.setattr(Topology, "enabled", lambda _, feature: feature < Feature.AMPLIFY_TABLES)
-    with Cluster() as cluster:
-        with pytest.raises(ValueError, match="have been upgraded"):
-            cluster.deploy(folder)
-        assert cluster.client().list_tables()["TableNames"] == []
 
 
 def watcher(name, arn):

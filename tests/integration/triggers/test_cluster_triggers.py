@@ -16,11 +16,7 @@ from tests.support.handlers import (
 )
 from tests.support.waiting import eventually
 from trizone import Cluster
-from trizone.cluster.catalog.topology import Topology
-from trizone.cluster.faults.model import TRIGGER_KINDS
-from trizone.cluster.features import Feature
-from trizone.faults import Fault, FaultError
-from trizone.router.faults.validation import check_fault
+from trizone.faults import FaultError
 from trizone.triggers import TriggerError
 
 
@@ -220,12 +216,6 @@ def test_slow_trigger_delays_batches_and_no_request(client, triggers, trizone_fa
     assert fault.hits == 1
     with pytest.raises(FaultError, match="needs a delay"):
         trizone_faults.add("slow-trigger")
-
-
-@pytest.mark.parametrize("kind", sorted(TRIGGER_KINDS))
-def test_no_older_process_is_sent_a_fault_of_triggers(kind):
-    with pytest.raises(FaultError, match="once all processes of the cluster have been upgraded"):
-        check_fault(Fault(kind), Topology("old", feature_level=Feature.DELETED_TABLES), {}, ())
 
 
 def test_an_empty_list_is_a_success_and_the_time_is_a_float(trizone_cluster, trizone_client):

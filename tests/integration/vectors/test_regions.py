@@ -3,13 +3,11 @@
 import pytest
 
 from tests.integration.backups.calls import refusal
-from tests.integration.regions.calls import add, is_joined, replicas
+from tests.integration.regions.calls import add, is_joined
 from tests.integration.regions.linked import Regions
 from tests.integration.regions.strong_calls import HERE, REGIONS, THERE, THIRD, shown, updates
 from tests.integration.vectors.indexes import TENANT, await_counts, described, index, item, nearest, new_table
 from tests.support.waiting import eventually
-from trizone.cluster.features import Feature
-from trizone.replicator.membership import RegionMembership
 
 pytestmark = pytest.mark.slow
 
@@ -109,27 +107,3 @@ def test_a_legacy_global_table_with_an_index_stays_on_demand(clients):
     here.create_global_table(GlobalTableName=table, ReplicationGroup=[{"RegionName": HERE}])
     change = {"GlobalTableBillingMode": "PROVISIONED", "GlobalTableProvisionedWriteCapacityUnits": 5}
     assert "PAY_PER_REQUEST tables" in refusal(here.update_global_table_settings, GlobalTableName=table, **change)
-
-
-def test_an_older_region_gets_no_vector_index(tmp_path, monkeypatch):
-    exchange = RegionMembership.exchange
-
-    async def as_older(self, request):
-        reply = await exchange(self, request)
-        reply.required_level = Feature.VECTOR_INDEXES - 1
-        return reply
-
-    monkeypatch.setattr(RegionMembership, "exchange", as_older)
-    with Regions(tmp_path, *REGIONS) as regions:
-        here, there, _ = clients = [regions.client(region) for region in REGIONS]
-        eventual, strong, plain = new_table(here, index()), new_table(here, index()), new_table(here)
-        add(here, eventual, THERE)
-        here.update_table(TableName=strong, **updates("Create", THERE, THIRD))
-        for table in (eventual, strong):
-            eventually(lambda table=table: replicas(here, table).get(THERE) == "CREATION_FAILED", "it has failed")
-            assert "vector indexes" in str(here.describe_table(TableName=table)["Table"]["Replicas"])
-        join(clients, plain)
-        assert there.list_tables()["TableNames"] == [plain]
-        reports = regions.clusters[HERE].auto_admin._levels._reports
-        eventually(lambda: reports.is_known_below(THERE, Feature.VECTOR_INDEXES), "auto-admin has heard")
-        assert f"Region {THERE} runs a version without" in refusal(create, client=here, table=plain, element=index())

@@ -7,7 +7,7 @@ import boto3
 import pytest
 from botocore.config import Config
 
-from tests.integration.backups.calls import back_up, refusal
+from tests.integration.backups.calls import back_up
 from tests.integration.backups.transfers import ended
 from tests.integration.vectors.indexes import (
     TENANT,
@@ -23,8 +23,6 @@ from tests.simulation.checkers.restores import recovery_request
 from tests.support.launching import running
 from trizone import Cluster
 from trizone.__main__ import main
-from trizone.cluster.catalog.topology import Topology
-from trizone.cluster.features import Feature
 
 pytestmark = pytest.mark.extended
 
@@ -104,13 +102,6 @@ def test_a_restore_to_a_time_takes_the_chosen_indexes(client, source):
     assert client.describe_table(TableName="part")["Table"]["AttributeDefinitions"] == defined("pk")
 
 
-def test_no_index_is_restored_during_an_upgrade(client, backup, monkeypatch):
-    monkeypatch.setattr(Topology, "enabled", lambda _, feature: feature < Feature.VECTOR_INDEXES)
-    request = {"BackupArn": backup, "TargetTableName": "early"}
-    assert "finish the upgrade" in refusal(client.restore_table_from_backup, **request)
-    assert "early" not in client.list_tables()["TableNames"]
-
-
 def test_an_import_reports_the_items_that_do_not_fit_its_indexes(client, bucket):
     request = table_request(index(), OWN)
     source = {"S3BucketSource": {"S3Bucket": bucket}, "InputFormat": "DYNAMODB_JSON"}
@@ -138,7 +129,7 @@ def test_a_bulk_put_reports_the_bytes_of_each_index_and_refuses_misfits(client, 
 
 @pytest.mark.slow
 @pytest.mark.timeout(240)
-def test_a_cluster_restore_needs_the_feature_and_brings_the_indexes_back(tmp_path, capsys):
+def test_a_cluster_restore_brings_the_indexes_back(tmp_path, capsys):
     def cluster(name, *more):
         archive = f"--set=archive={(tmp_path / 'archive').as_uri()}"
         return running("--port", "0", "--data", str(tmp_path / name), archive, *more)
@@ -156,10 +147,6 @@ def test_a_cluster_restore_needs_the_feature_and_brings_the_indexes_back(tmp_pat
         table = indexed_later(client_of(up))
         command("old", "cluster", "backup", "nightly")
         command("old", "archive", "verify", "--read-data")
-    with cluster("early", f"--set=feature_level_max={Feature.VECTOR_INDEXES - 1}") as up:
-        client = client_of(up)
-        assert "finish the upgrade" in command("early", "cluster", "restore", "nightly", code=1)
-        assert client.list_tables()["TableNames"] == []
     with cluster("new") as up:
         client = client_of(up)
         command("new", "cluster", "restore", "nightly")

@@ -99,11 +99,11 @@ class World:
                     storage_pb2.Action(put=put(item("b", n, x=value), operation_id=0).put) for n in range(number + 1)
                 ]
                 actions.append(storage_pb2.Action(delete=storage_pb2.Delete(key=key("b", 9 - number))))
-                request = storage_pb2.Transact(
-                    actions=actions, transaction=self.dice.randbytes(16), payload=self.dice.randbytes(16)
+                request = storage_pb2.Writes(
+                    atomic=True, actions=actions, transaction=self.dice.randbytes(16), payload=self.dice.randbytes(16)
                 )
                 decision = self.leader.decide(
-                    storage_pb2.Request(operation_id=self.dice.randrange(1, 1 << 60), transact=request), self.now_ms
+                    storage_pb2.Request(operation_id=self.dice.randrange(1, 1 << 60), writes=request), self.now_ms
                 )
                 assert isinstance(decision, Propose)
 

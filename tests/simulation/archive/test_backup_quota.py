@@ -23,9 +23,7 @@ from tests.simulation.checkers.restores import recovery_request, table_request
 from tests.simulation.identity.world import TABLE, operator_of
 from tests.support.waiting import until
 from trizone.autoadmin.catalog import size_limit
-from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.commands import SplitPartition
-from trizone.cluster.features import Feature
 from trizone.cluster.net.grpc_transport import MESSAGE_BYTES_MAX
 from trizone.operator_tools.backup import retention
 
@@ -67,20 +65,6 @@ async def test_a_full_quota_stops_only_new_backups(site):
         await call(site, "DeleteTable", TableName="deleted")
         assert await until(lambda: any(each.expires and each.available for each in records(site).values()))
         await call(site, "DeleteBackup", BackupArn=arn)
-
-
-@simulated()
-async def test_with_older_processes_backups_share_the_limit_and_can_still_be_deleted(site):
-    enabled = Topology.enabled
-    with (
-        small_catalog(),
-        patch.object(Topology, "enabled", lambda *asked: asked[1] < Feature.BACKUP_QUOTA and enabled(*asked)),
-    ):
-        arn, warned_at = await fill_quota(site)
-        assert 0.75 <= warned_at < 0.9
-        assert 0.9 * LIMIT < size_limit._total(site.topology) < 1.05 * LIMIT
-        with small_catalog(LIMIT // 2):
-            await call(site, "DeleteBackup", BackupArn=arn)
 
 
 @simulated(keys=True)

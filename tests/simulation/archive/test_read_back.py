@@ -19,7 +19,6 @@ from trizone.cluster.archive.history import items_of
 from trizone.cluster.archive.names import claim_of, object_name
 from trizone.cluster.archive.records import BACKUPS, REPORTED_DAMAGE
 from trizone.cluster.clients.commands import ReportDamage
-from trizone.cluster.features import Feature
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.dynamo.keys import next_key
 from trizone.operator_tools.backup.verify import ArchiveCheck
@@ -212,16 +211,6 @@ def test_a_wrong_report_of_damage_changes_nothing():
         assert ((await folder.manifest()).snapshots, problems(copy)) == (before, "")
 
     run(story)
-
-
-def test_damage_is_not_reported_to_a_cluster_that_reads_every_backup_back():
-    async def story(copy, objects):
-        await copy.note_moment()
-        DAMAGES["flipped"](objects, folder_of(copy).data + (await snapshot_runs(copy))[0].name)
-        assert await verify_and_report(copy) == 0
-        assert not reports(copy)
-
-    run(story, feature_level_max=Feature.RESUMED_BACKUPS - 1)
 
 
 def test_a_backup_is_not_published_with_a_part_that_the_scrub_finds_damaged_meanwhile():

@@ -24,7 +24,6 @@ from tests.support.tiers import tiered
 from tests.support.waiting import until
 from trizone.autoadmin.archive import snapshot, snapshot_part
 from trizone.cluster.archive.records import BACKUPS
-from trizone.cluster.features import Feature
 from trizone.storagenode.feeds.archive_feed import ArchiveFeed
 
 pytestmark = pytest.mark.extended
@@ -78,20 +77,6 @@ def test_three_failovers_add_at_most_a_fifth_to_a_backup(partitions, encrypted):
         assert await copy.restored("RestoreTableFromBackup", BackupArn=arn) == backup[1]
 
     run(story, auto_admins=3, partitions=partitions, encrypted=encrypted)
-
-
-@pytest.mark.rotating
-def test_nothing_is_recorded_while_an_older_release_may_lead():
-    async def story(copy, _):
-        await fill(copy)
-        with traffic_of(copy) as traffic:
-            backup = await begin_backup(copy)
-            assert await traffic.passes(ITEMS // 2)
-            assert archiver_of(copy).manifest.unfinished is None
-            await fail_over(copy)
-            await assert_finishes(copy, backup)
-
-    run(story, feature_level_max=Feature.RESUMED_BACKUPS - 1)
 
 
 def test_the_snapshot_of_a_recovery_window_resumes_and_counts_its_earlier_items():

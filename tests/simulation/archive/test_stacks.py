@@ -14,7 +14,6 @@ from tests.support.simulated.machine import SeededRandom
 from tests.support.waiting import until
 from trizone.autoadmin.archive import stack_archiver
 from trizone.cluster.archive.catalog_copy import read_latest
-from trizone.cluster.features import Feature
 from trizone.cluster.internal_rows import InternalRows
 from trizone.cluster.objects.store import StoreFullError
 from trizone.cluster.stack_rows import STACK_PREFIX, STACKS
@@ -29,7 +28,7 @@ async def store_stacks(copy, **bodies):
     rows = InternalRows(request_context(**parts, clock=copy.world.clock, random=random), STACKS, "group", STACKS)
 
     async def write():
-        await rows.create_table(Feature.STACKS)
+        await rows.create_table()
         for name, body in bodies.items():
             await rows.put(STACK_PREFIX + name, {"body": {"B": b64encode(body).decode()}})
 

@@ -4,9 +4,9 @@ import asyncio
 import re
 from datetime import datetime
 from functools import partial
+from unittest.mock import patch
 
 import pytest
-from msgspec.structs import replace
 
 from tests.simulation.archive.past_times import check_exact, exported, from_outside, refusals, start_export
 from tests.simulation.archive.stories import DAY_S, first_moment, folder_of, moment, restored, run, start_with
@@ -15,11 +15,12 @@ from tests.support.mutants.patches import nothing_async, replaced
 from tests.support.mutants.registry import Mutants
 from tests.support.mutants.suites import MutantTests
 from tests.support.simulated.machine import SimulatedClock, true_time
+from trizone.autoadmin.archive.table_clock import TableClock
 from trizone.autoadmin.archive.upkeep import GRACE_MS
 from trizone.cluster.archive.catalog_copy import latest_keys, read_latest
 from trizone.cluster.archive.records import BACKUPS
 from trizone.cluster.catalog.jobs import ENDED_JOBS_KEPT_S, JOBS
-from trizone.cluster.features import Feature
+from trizone.cluster.timekeeping.keeper import TimeKeeper
 
 HOUR_S = 3_600
 YEAR_S = 365 * DAY_S
@@ -123,22 +124,25 @@ async def changes_are_exported(copy, _):
 
 
 async def older_release_stored_the_future(copy, _):
-    """Below the level of the agreed time, auto-admin writes the manifest by its own calendar."""
+    """Releases up to 0.4.0 wrote the manifest by their own calendar, and without a timeline."""
     admin = copy.cluster.auto_admin
-    clock = await start_with(admin, 0)
-    before = await first_moment(copy)
-    clock.skew = HOUR_S
-    await asyncio.sleep(3)
-    clock.skew = 0
-    during = await moment(copy)
-    await copy.back_up()
-    manifest = await folder_of(copy).manifest()
-    assert manifest.timeline is None
-    assert manifest.through / 1000 > true_time() + HOUR_S - 10
-    check_names_period(await from_outside(copy, during[0]), during[0])
-    admin._settings = replace(admin._settings, feature_level_max=-1)
+
+    async def follow_calendar(keeper, *_):
+        keeper._clock.follow_calendar()
+
+    with patch.object(TimeKeeper, "_round", follow_calendar), patch.object(TableClock, "_observe", lambda *_: None):
+        clock = await start_with(admin, 0)
+        before = await first_moment(copy)
+        clock.skew = HOUR_S
+        await asyncio.sleep(3)
+        clock.skew = 0
+        during = await moment(copy)
+        await copy.back_up()
+        manifest = await folder_of(copy).manifest()
+        assert manifest.timeline is None
+        assert manifest.through / 1000 > true_time() + HOUR_S - 10
+        check_names_period(await from_outside(copy, during[0]), during[0])
     await start_with(admin, 0)
-    await copy.expect(lambda: copy.topology.enabled(Feature.AGREED_TIME), "finish the upgrade")
     await asyncio.sleep(2)
     await check_exact(copy, before, await moment(copy))
     await check_refused(copy, during)
@@ -254,7 +258,7 @@ STORIES = {
     "behind for longer than its error": told(region_is_wrong, error_s=-35, lasts_s=40),
     "ahead without auto-admin": told(region_is_wrong_unseen),
     "incremental export": told(changes_are_exported),
-    "older release": partial(run, older_release_stored_the_future, feature_level_max=Feature.AGREED_TIME - 1),
+    "older release": partial(run, older_release_stored_the_future),
     "small step": told(clocks_step_back_a_little),
     "guessed": told(time_is_guessed),
     "deleted while guessed": told(table_is_deleted_at_a_guessed_time),

@@ -8,16 +8,12 @@ import msgspec
 import pytest
 
 from tests.simulation.control_plane.members import AutoAdmins
-from tests.simulation.harness.cluster import CLUSTER_ID
 from tests.support.endpoint import new_table
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.waiting import until
 from trizone.api.http.messages import HttpRequest
-from trizone.autoadmin.catalog.changes import first_change
 from trizone.autoadmin.consensus import replicated_log
 from trizone.autoadmin.consensus.member import AdminMember
-from trizone.autoadmin.consensus.records import CATALOG, MemberRecord, StateWrite, with_checksum
-from trizone.autoadmin.consensus.state import MemoryState
 from trizone.cluster.catalog.scaling_activities import ACTIVITIES
 from trizone.cluster.clients.survey import PATH, Survey
 from trizone.cluster.wire import members_pb2
@@ -297,33 +293,6 @@ def test_one_seed_gives_one_history() -> None:
         assert await made.create() is not None
 
     assert run(story, 5) == run(story, 5)
-
-
-def _of_old() -> MemoryState:
-    """What an auto-admin has left that knew of no members: a catalog."""
-    state = MemoryState()
-    state.write(StateWrite(MemberRecord(CLUSTER_ID, 1), changes=(first_change(CLUSTER_ID),)))
-    del state._records[b"member"]
-    state._records[CATALOG] = with_checksum(CATALOG, state._records[CATALOG][4:].replace(b'"format":2', b'"format":1'))
-    return state
-
-
-def test_a_single_auto_admin_of_old_grows_to_three() -> None:
-    async def story(made: AutoAdmins) -> None:
-        made.cluster.auto_admins[0]._state = _of_old()
-        await made.start()
-        service = made.cluster.auto_admins[0].service
-        assert service is not None
-        assert await until(lambda: len(service.member.voters) == 3, 60)
-        assert await made.create() is not None
-        await made.settled()
-        leader = made.leader()
-        assert leader is not None
-        await leader.crash()
-        assert await made.create() is not None
-        made.check()
-
-    run(story)
 
 
 async def call(made: AutoAdmins, operation: str, **body: Any) -> None:

@@ -11,9 +11,10 @@ from tests.support.waiting import until
 from trizone.autoadmin.level_reports import SETTLE_SECONDS
 from trizone.cluster.catalog.upgrade_hold import is_upgrade_held
 from trizone.cluster.clients.commands import ChangeUpgrade
-from trizone.cluster.features import SUPPORTED_LEVEL
+from trizone.cluster.features import FLOOR_LEVEL, SUPPORTED_LEVEL
 
 LONG_ENOUGH = SETTLE_SECONDS + 5
+OLDEST = (FLOOR_LEVEL, FLOOR_LEVEL)
 NEWEST = (SUPPORTED_LEVEL, SUPPORTED_LEVEL)
 REPORTERS = {
     "storage node": "trizone.storagenode.control.admin_session.SUPPORTED_LEVEL",
@@ -46,7 +47,7 @@ def test_a_new_cluster_starts_at_the_newest_level_and_never_loses_it() -> None:
         assert router.catalog.topology.feature_level == SUPPORTED_LEVEL
         await regions.create(EAST)
         for lose_disks in (False, True):
-            await limit(regions, 0, EAST, lose_disks=lose_disks)
+            await limit(regions, FLOOR_LEVEL, EAST, lose_disks=lose_disks)
             assert levels(regions) == NEWEST
 
     run(story, EAST, auto_admins=3)
@@ -67,12 +68,12 @@ def test_an_older_process_holds_the_level_and_is_refused_once_it_has_risen(
                 await member.crash()
             cluster.start()
 
-        monkeypatch.setattr(REPORTERS[kind], 1)
-        await limit(regions, 0, EAST)
-        assert levels(regions) == (0, 0)
+        monkeypatch.setattr(REPORTERS[kind], FLOOR_LEVEL + 1)
+        await limit(regions, FLOOR_LEVEL, EAST)
+        assert levels(regions) == OLDEST
         await limit(regions, -1, EAST)
         await asyncio.sleep(LONG_ENOUGH)
-        assert levels(regions) == (1, 1)
+        assert levels(regions) == (FLOOR_LEVEL + 1, FLOOR_LEVEL + 1)
         await restart_at(SUPPORTED_LEVEL)
         assert await until(lambda: levels(regions) == NEWEST, step=0.05)
         assert await until(
@@ -80,7 +81,7 @@ def test_an_older_process_holds_the_level_and_is_refused_once_it_has_risen(
             step=0.05,
         )
         assert "requires feature level" not in caplog.text
-        await restart_at(1)
+        await restart_at(FLOOR_LEVEL)
         assert await until(lambda: f"requires feature level {SUPPORTED_LEVEL}, and {kind}" in caplog.text, step=0.05)
 
     run(story, EAST, auto_admins=3 if kind == "auto-admin" else 1)
@@ -88,11 +89,11 @@ def test_an_older_process_holds_the_level_and_is_refused_once_it_has_risen(
 
 def test_a_node_that_is_down_holds_the_level() -> None:
     async def story(regions: LinkedRegions) -> None:
-        await limit(regions, 0, EAST)
+        await limit(regions, FLOOR_LEVEL, EAST)
         await limit(regions, -1, EAST)
         await regions.clusters[EAST].nodes[0].crash()
         await asyncio.sleep(LONG_ENOUGH)
-        assert levels(regions) == (0, 0)
+        assert levels(regions) == OLDEST
         await regions.start()
         assert await until(lambda: levels(regions) == NEWEST, step=0.05)
 
@@ -102,14 +103,14 @@ def test_a_node_that_is_down_holds_the_level() -> None:
 @pytest.mark.rotating
 def test_a_linked_region_holds_the_level_even_while_the_replicator_is_down() -> None:
     async def story(regions: LinkedRegions) -> None:
-        await limit(regions, 0, EAST, WEST)
+        await limit(regions, FLOOR_LEVEL, EAST, WEST)
         await regions.create(EAST)
         await regions.replicate()
         await limit(regions, -1, EAST)
-        assert await until(lambda: levels(regions) == (SUPPORTED_LEVEL, 0), step=0.05)
+        assert await until(lambda: levels(regions) == (SUPPORTED_LEVEL, FLOOR_LEVEL), step=0.05)
         await regions.clusters[EAST].replicators[0].crash()
         await asyncio.sleep(LONG_ENOUGH)
-        assert levels(regions) == (SUPPORTED_LEVEL, 0)
+        assert levels(regions) == (SUPPORTED_LEVEL, FLOOR_LEVEL)
         await limit(regions, -1, WEST)
         assert await until(lambda: levels(regions) == levels(regions, WEST) == NEWEST, step=0.05)
 
@@ -120,16 +121,16 @@ def test_a_linked_region_holds_the_level_even_while_the_replicator_is_down() -> 
 def test_a_hold_survives_a_failover_and_delays_a_linked_regions_features() -> None:
     async def story(regions: LinkedRegions) -> None:
         east = regions.clusters[EAST]
-        await limit(regions, 38, EAST, WEST)
+        await limit(regions, FLOOR_LEVEL, EAST, WEST)
         await regions.create(EAST)
         await regions.replicate()
         await operator_of(east).run(ChangeUpgrade("hold"))
         await limit(regions, -1, EAST, WEST)
         await east.auto_admin.crash()
-        assert await until(lambda: levels(regions, WEST) == (SUPPORTED_LEVEL, 38), step=0.05)
+        assert await until(lambda: levels(regions, WEST) == (SUPPORTED_LEVEL, FLOOR_LEVEL), step=0.05)
         await regions.start()
         await asyncio.sleep(LONG_ENOUGH)
-        assert levels(regions) == (38, 38)
+        assert levels(regions) == OLDEST
         await operator_of(east).run(ChangeUpgrade("finish"))
         assert await until(lambda: levels(regions) == levels(regions, WEST) == NEWEST, step=0.05)
 
@@ -143,8 +144,8 @@ def test_a_hold_survives_the_loss_of_auto_admins_disks(
     async def story(regions: LinkedRegions) -> None:
         east = regions.clusters[EAST]
         for older in ("storage node", "router"):
-            monkeypatch.setattr(REPORTERS[older], 38)
-        await limit(regions, 38, EAST)
+            monkeypatch.setattr(REPORTERS[older], FLOOR_LEVEL)
+        await limit(regions, FLOOR_LEVEL, EAST)
         await regions.create(EAST)
         await operator_of(east).run(ChangeUpgrade("hold"))
         await asyncio.sleep(1)  # the nodes save their copies
@@ -152,9 +153,9 @@ def test_a_hold_survives_the_loss_of_auto_admins_disks(
         await limit(regions, -1, EAST, lose_disks=True)
         await asyncio.sleep(LONG_ENOUGH)
         assert is_upgrade_held(regions.topology(EAST))
-        assert levels(regions) == (38, 38)
+        assert levels(regions) == OLDEST
         assert router is east.routers[0].router
-        assert router.catalog.topology.required_level == 38
+        assert router.catalog.topology.required_level == FLOOR_LEVEL
         assert "requires feature level" not in caplog.text
 
     run(story, EAST, auto_admins=3)

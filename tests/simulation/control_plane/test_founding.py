@@ -12,8 +12,6 @@ from tests.simulation.scenarios.scenario import make_table
 from tests.support.mutants.suites import MutantTests
 from tests.support.tiers import tiered
 from tests.support.waiting import until
-from trizone.autoadmin.catalog import changes
-from trizone.cluster.features import Feature
 from trizone.replication.elections import Elections
 from trizone.storagenode.replicas import registry
 from trizone.storagenode.replicas.peers import Peers
@@ -92,20 +90,6 @@ def test_many_new_replicas_open_in_turns():
         assert max(turns) <= 3
 
     assert run_founding(1, story) == []
-
-
-def test_below_the_feature_level_the_founders_elect():
-    async def story(world):
-        with patch.object(Elections, "lead_first_epoch", side_effect=AssertionError):
-            assert (await create(world)).first_leader == 0
-            assert await until(lambda: is_active(world), 20, step=0.001)
-
-    def older():
-        first = lambda cluster, _level: changes.first_change(cluster, Feature.FIRST_LEADERS - 1)  # noqa: E731
-        return patch("trizone.autoadmin.executor.first_change", first)
-
-    with older():
-        assert run_founding(1, story) == []
 
 
 def test_a_table_gets_files_only_if_it_lasts():

@@ -19,6 +19,7 @@ from tests.simulation.harness.cluster import NodeMember
 from tests.simulation.harness.snapshot_cluster import TABLE, SnapshotCluster, run
 from tests.simulation.swarm.thresholds import lowered
 from tests.support.unforeseen import expecting_errors
+from tests.support.unlifted import unlifted
 from tests.support.waiting import until
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.snapshots.installer import Installer
@@ -41,8 +42,8 @@ class Story:
     event: Callable[[Scene], Awaitable[None]]
     settings: Mapping[str, Any] = field(default_factory=dict)
     constants: Mapping[str, float] = field(default_factory=dict)
-    feature_level: int = -1
-    """The cluster's highest level at first. With one, the logs are trimmed behind snapshots."""
+    is_unlifted: bool = False
+    """Whether the catalog is below the floor at first, so that the logs are trimmed behind snapshots."""
     errors: tuple[str, ...] = ()
     """Texts of the errors that the event plants."""
     withholds_copies: bool = False
@@ -56,6 +57,7 @@ class Scene:
         self.world, self.cluster, self.nodes = world, world.cluster, world.cluster.nodes
         self.steps: Counter[str] = Counter()
         self.faults = ExitStack()
+        self.below_floor = ExitStack()
         self.may_fetch: set[NodeMember] = set()
         """The nodes that are allowed a peer's copy."""
         self.before_start: Callable[[NodeMember], None] = lambda _: None
@@ -122,12 +124,12 @@ class Scene:
 
     async def prepare(self, story: Story) -> None:
         """Fill a table until all logs are trimmed."""
-        for member in self.cluster.auto_admins:
-            member.configure(feature_level_max=story.feature_level)
+        if story.is_unlifted:
+            self.below_floor.enter_context(unlifted())
         await self.world.start()
         await self.world.write(KEYS, keys=KEYS)
         await self.trim()
-        if story.feature_level < 0:
+        if not story.is_unlifted:
             await self.wait_for_all(self.has_one_copy)
 
     async def trim(self) -> None:
@@ -237,6 +239,8 @@ def tell(story: Story, cut_at: int | None = None) -> int:
         except Exception as error:
             await world.cluster.close()
             raise AssertionError(f"with a cut at step {cut_at}: {failures[:3]} {error!r}") from error
+        finally:
+            scene.below_floor.close()
         steps = max(scene.steps.values())
 
     copies = patch.object(Installer, "_source_of", lambda *_: 0) if story.withholds_copies else nullcontext()

@@ -18,7 +18,6 @@ from tests.simulation.unforeseen.planted import always, planted
 from tests.support.damage.pages import put_back
 from tests.support.simulated.machine import true_time
 from trizone.cluster.catalog.recoveries import AHEAD
-from trizone.cluster.features import Feature
 from trizone.cluster.settings import DEFAULT_LARGE_STORE_BYTES
 from trizone.storagenode.core.identity import accept_loss
 from trizone.storagenode.core.store_errors import StoreFull
@@ -30,7 +29,6 @@ from trizone.storagenode.upkeep.unsafe_recovery import StoppedNode
 
 READER_TABLE = 128
 """Where the readers begin in LMDB's lock file."""
-BEFORE_BASES = Feature.CHECKPOINT_BASES - 1
 
 
 def _folder(scene: Scene, member) -> Path:
@@ -60,19 +58,17 @@ async def _advances(scene: Scene) -> None:
 
 async def entering_reliance(scene: Scene) -> None:
     assert all("snapshot" in scene.bases(each)[0] for each in scene.nodes)
-    await scene.cluster.auto_admin.crash()
-    scene.cluster.auto_admin.configure(feature_level_max=-1)
-    scene.cluster.auto_admin.start()
+    scene.below_floor.close()
     await scene.wait_for_all(scene.has_one_copy)
     await scene.trim()
 
 
-async def held_upgrade(scene: Scene) -> None:
+async def before_the_lift(scene: Scene) -> None:
     await scene.trim()
     await scene.on_each(scene.restart)
     await scene.trim()
     await asyncio.sleep(2.0)
-    assert all("snapshot" in scene.bases(each)[0] for each in scene.nodes), "a held upgrade has lost its snapshots"
+    assert all("snapshot" in scene.bases(each)[0] for each in scene.nodes), "snapshots were lost before the lift"
 
 
 async def kill(scene: Scene) -> None:
@@ -392,8 +388,8 @@ async def forced_recovery(scene: Scene) -> None:
 _SMALL_MAP = {"FIRST_MAP_BYTES": 32 << 10}
 _DEFLATED = {"compress_large_stores": True}
 STORIES = {
-    "entering reliance": Story(entering_reliance, feature_level=BEFORE_BASES),
-    "held upgrade": Story(held_upgrade, feature_level=BEFORE_BASES),
+    "entering reliance": Story(entering_reliance, is_unlifted=True),
+    "before the lift": Story(before_the_lift, is_unlifted=True),
     "kill": Story(kill),
     "crash loop": Story(crash_loop),
     "failed sync": Story(failed_sync("data.mdb")),

@@ -10,7 +10,7 @@ from tests.support.tiers import tiered
 
 SAMPLES = 2
 MILDER = (
-    "held upgrade",
+    "before the lift",
     "kill",
     "failed sync",
     "zeroed table of readers",

@@ -4,6 +4,7 @@ import asyncio
 from collections import Counter
 from itertools import product
 from random import Random
+from unittest.mock import patch
 
 import orjson
 import pytest
@@ -13,8 +14,8 @@ from tests.support.tiers import tiered
 from trizone.cluster.faults.messages import FaultState
 from trizone.cluster.faults.model import Fault
 from trizone.cluster.faults.slow_disk import SyncDelay
-from trizone.cluster.features import Feature
 from trizone.router.apis.dynamodb import batch_get_item
+from trizone.router.grouped_gets import GroupedGets
 from trizone.storagenode.faults import NodeFaults
 
 TABLES = {"texts": ("p:S",), "numbers": ("p:N", "s:B"), "binaries": ("p:B", "s:N")}
@@ -124,7 +125,8 @@ def compare(story, **settings):
         assert len(set(ids)) == len(ids)
         return [(each.status, each.body, each.lines) for each in answers], counts(shop), shop.router.gets.answered
 
-    alone = run(observed, feature_level_max=Feature.GETS_BY_NODE - 1, **settings)
+    with patch.object(GroupedGets, "start", lambda _, requests: requests):
+        alone = run(observed, **settings)
     answers, counted, grouped = run(observed, **settings)
     assert (answers, counted, 0) == alone
     return Counter(orjson.loads(body).get("__type", "").rpartition("#")[2] for _, body, _ in answers), grouped

@@ -128,13 +128,14 @@ def test_the_record_of_a_get_names_its_own_partition_when_its_node_is_silent():
     on_six_partitions(story, "gathered")
 
 
-def test_a_node_answers_the_group_of_an_older_router_and_no_key_of_another_partition():
+def test_a_node_answers_no_key_of_another_partition():
     async def story(shop):
         executor, (first, *_) = shop.router.executor, partitions(shop)
         places = [at for at, each in enumerate(partitions(shop)) if each is first]
         own = [rows(shop)[at] for at in places]
         for keys, expected in ((own, [ITEMS[at] for at in places]), (rows(shop), [])):
-            reply = await executor.call(Call(table_of(shop), own[0], storage_pb2.Gets(keys=keys, consistent=True)))
+            gets = storage_pb2.Gets(keys=keys, consistent=True, partitions=[first.id], counts=[len(keys)], epochs=[0])
+            reply = await executor.call(Call(table_of(shop), own[0], gets))
             assert list(map(orjson.loads, reply.items.items)) == expected
 
     on_six_partitions(story)

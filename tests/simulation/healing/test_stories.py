@@ -13,8 +13,6 @@ from tests.support.mutants.patches import edited, nothing_async, replaced, wrapp
 from tests.support.mutants.registry import Mutants
 from tests.support.mutants.suites import MutantTests
 from tests.support.waiting import until
-from trizone.cluster.catalog.topology import Topology
-from trizone.cluster.features import Feature
 from trizone.cluster.wire import regions_pb2
 from trizone.dynamo import link_states
 from trizone.dynamo.regions import next_since, replica_of, with_entry
@@ -165,16 +163,6 @@ async def test_the_bound_holds_for_a_region_that_answers_but_takes_nothing(table
         await table.delete(EAST, "a")
         await table.forgets_tombstones(EAST)
     await table.converges_to()
-
-
-@story(replicator=SMALL_BOUND, nodes={"region_retention": 1000.0})
-async def test_the_bound_breaks_no_link_while_a_region_may_run_an_older_release(table):
-    await table.put(EAST, "a")
-    await table.converges_to("a")
-    with patch.object(Topology, "enabled", lambda _, feature: feature < Feature.HEALING_LINKS):
-        table.cut(WEST)
-        await table.delete(EAST, "a")
-        assert not await until(lambda: table.link(EAST, WEST).state != "INTACT", 40, 1)
 
 
 # --- rollbacks ---

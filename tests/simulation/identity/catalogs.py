@@ -7,6 +7,7 @@ from tests.simulation.harness.copies import disks_of, put_disks
 from tests.simulation.identity.world import SAVED_SECONDS, shaped
 from tests.support.waiting import until
 from trizone.autoadmin.adoption import WAIT_SECONDS
+from trizone.cluster.features import FLOOR_LEVEL
 
 
 async def _outage_after_a_missed_table(site):
@@ -76,7 +77,7 @@ async def items_are_served_while_adoption_waits(site):
 
 async def an_auto_admin_with_a_limit_on_the_level_loses_its_disk(site):
     await site.stop(site.admin, site.a)
-    site.admin.configure(feature_level_max=38)
+    site.admin.configure(feature_level_max=FLOOR_LEVEL)
     for member in (site.admin, site.a):
         member.lose_disk()
     await site.start()

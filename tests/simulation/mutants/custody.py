@@ -72,10 +72,10 @@ add(
     edited(Custody, "snapshot_removal", "newest.position <= checkpoints.base_position", "True"),
 )
 add(
-    "a held upgrade deletes snapshots",
-    "held upgrade",
-    "has lost its snapshots",
-    replaced(CheckpointBases, "_is_enabled", lambda _: True),
+    "snapshots are deleted before the lift",
+    "before the lift",
+    "were lost before the lift",
+    replaced("trizone.storagenode.snapshots.bases", "is_lifted", lambda _: True),
 )
 add(
     "a start forgets that the log relies on the checkpoint",

@@ -1,14 +1,13 @@
 """Stories in which auto-admin has a leader, and the operator names nodes rightly and wrongly."""
 
 import asyncio
-from unittest.mock import patch
 
 from tests.simulation.identity.world import operator_of, shaped
 from tests.simulation.recovery_command.steps import LOST, becomes_whole, is_refused, recover, serves, start_empty
+from tests.support.unlifted import unlifted
 from tests.support.waiting import until
 from trizone.cluster.catalog.recoveries import Fate, last_recovery
 from trizone.cluster.clients.commands import ChangeUpgrade
-from trizone.cluster.features import Feature
 from trizone.toolkit.client.status_model import status_findings
 
 
@@ -105,22 +104,16 @@ async def the_command_and_auto_admin_are_interrupted(site):
 async def the_survivors_are_upgraded_after_the_loss(site):
     admins = site.cluster.auto_admins
     await site.stop()
-    for member in admins:
-        member.configure(feature_level_max=Feature.SORTED_BLOCKS)
-    start_empty(*admins, *site.cluster.nodes)
-    await site.start()
-    await site.create()
-    await site.put("old")
-    await operator_of(site.cluster).run(ChangeUpgrade("hold"))  # nobody can release it after the loss
-    await asyncio.sleep(1)
-    await site.stop(site.b, site.c, *admins[1:])
-    await is_refused(site, "feature_level_max", *LOST)
-    await site.stop(site.admin)
-    site.admin.configure(feature_level_max=-1)
+    with unlifted(38):
+        start_empty(*admins, *site.cluster.nodes)
+        await site.start()
+        await site.create()
+        await site.put("old")
+        await operator_of(site.cluster).run(ChangeUpgrade("hold"))  # nobody can release it after the loss
+        await asyncio.sleep(1)
+        await site.stop(site.b, site.c, *admins)
     site.admin.start()
     await asyncio.sleep(1)
-    with patch("trizone.storagenode.endpoints.SUPPORTED_LEVEL", 0):
-        await is_refused(site, "upgrade storage node node-a", *LOST)
     await recover(site, *LOST)
     await serves(site)
     await becomes_whole(site)

@@ -15,7 +15,6 @@ from trizone.dynamo.table import KeySchema
 from trizone.replicator.strong import refill
 from trizone.storagenode.connections.router_connection import Responder
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
-from trizone.storagenode.serving.verified_scans import VerifiedScans
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.integrity.verification import Verification
 
@@ -141,29 +140,6 @@ def test_a_refill_waits_for_a_donors_long_verification(monkeypatch):
     ends = {}
     monkeypatch.setattr(Verification, "step", slow_step)
     monkeypatch.setattr(Responder, "query", late_reply)
-    refill_item_by_item(after_page)
-
-
-@pytest.mark.slow
-def test_a_refill_has_older_nodes_verified_which_name_no_source(monkeypatch):
-    def without_source(send):
-        def send_without(responder, reply, *rows):
-            reply.source = b""
-            send(responder, reply, *rows)
-
-        return send_without
-
-    async def after_page(regions, number, donor):
-        if number == 0:
-            hide_an_item(regions, donor, NAMES[2])
-
-    def ignoring_rereads(scans, hosted, query, reply=VerifiedScans.verification_reply):
-        query.rereads = False
-        return reply(scans, hosted, query)
-
-    monkeypatch.setattr(VerifiedScans, "verification_reply", ignoring_rereads)
-    monkeypatch.setattr(Responder, "query", without_source(Responder.query))
-    monkeypatch.setattr(Responder, "range", without_source(Responder.range))
     refill_item_by_item(after_page)
 
 

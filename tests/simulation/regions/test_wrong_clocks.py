@@ -1,7 +1,6 @@
 """A global table during and after wrong clocks in one region, judged by true time."""
 
 import asyncio
-from unittest.mock import patch
 
 import pytest
 
@@ -13,8 +12,6 @@ from tests.support.mutants.suites import MutantTests
 from tests.support.samples.regional import tombstones
 from tests.support.simulated.machine import START_OF_TIME
 from tests.support.waiting import until
-from trizone.cluster.catalog.topology import Topology
-from trizone.cluster.features import Feature
 from trizone.storagenode.state.regional import _request_error
 
 HOUR_S = 3600
@@ -160,26 +157,6 @@ def test_early_expiry_stays_in_its_region_until_the_clocks_are_corrected():
         await assert_everywhere(regions, "a", "saved")
 
     run(story, EAST, WEST, settings={"ttl_sweep_interval": 0.5})
-
-
-@pytest.mark.rotating
-def test_an_upgrade_resumes_the_replication_that_a_future_stamp_has_paused():
-    async def story(regions):
-        with patch.object(Topology, "enabled", lambda _, feature: feature < Feature.AGREED_TIME):
-            await begin(regions)
-            leader = next(node for node in regions.clusters[EAST].nodes if node.leads)
-            await shift([leader], YEAR_S)
-            await put(regions, EAST, "during")
-            await shift([leader], -YEAR_S)
-            await put(regions, EAST, "after", "1")
-            await asyncio.sleep(2)
-            assert await records(regions, WEST) == {}
-            assert (await records(regions, EAST))["after"][1] > true_time() + HOUR_S, "older followers cannot rewind"
-        await asyncio.sleep(2)
-        await assert_everywhere(regions, "after", "1")
-        await assert_that_the_later_write_wins(regions)
-
-    run(story, EAST, WEST)
 
 
 MUTANTS = Mutants(lambda _, offset_s: test_a_region_with_wrong_clocks_leaves_no_harm(offset_s, False))

@@ -13,7 +13,6 @@ from tests.simulation.room.world import (
     EAST,
     INDEXED,
     RUNAWAY,
-    STREAMED,
     WEST,
     halted_index,
     key,
@@ -24,11 +23,8 @@ from tests.support.unforeseen import expecting_errors
 from tests.support.waiting import until
 from trizone.api.bulk_put import BulkWrite
 from trizone.api.http.messages import HttpRequest
-from trizone.cluster.catalog.topology import Topology
-from trizone.cluster.features import Feature
 from trizone.cluster.requests.call import DiskFullError
 from trizone.cluster.runtime.random_source import SystemRandom
-from trizone.dynamo.errors import ApiError
 from trizone.router.jobs.bulk_writes import write_all
 from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.log.reader import EntryReader
@@ -284,15 +280,3 @@ def test_the_verdict_of_a_dead_node_costs_no_backlog():
         assert [each.hosted_of(RUNAWAY)[0].partition.readers.positions[ARCHIVE_READER] for each in others] == before
 
     run(story)
-
-
-def test_a_stream_is_not_discarded_while_older_nodes_would_keep_its_records():
-    async def story(site):
-        await site.make(RUNAWAY, **STREAMED)
-        await site.disable_stream()
-        with pytest.raises(ApiError, match="finish the upgrade"):
-            await site.discard_stream()
-        assert site.topology.table_named(RUNAWAY).streams
-
-    with patch.object(Topology, "enabled", lambda _, feature: feature < Feature.DISCARDED_STREAMS):
-        run(story)

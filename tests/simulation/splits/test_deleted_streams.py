@@ -235,7 +235,7 @@ def test_a_deleted_table_is_discarded_during_an_upgrade_once_the_leader_has_the_
             step=0.05,
         )
 
-    with patch.object(Topology, "enabled", lambda _, feature: feature < Feature.DISCARDED_STREAMS):
+    with patch.object(Topology, "enabled", lambda _, feature: feature < Feature.ENDED_DESTINATIONS):
         run_splitting(story, EAST)
 
 

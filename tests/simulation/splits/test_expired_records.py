@@ -12,10 +12,9 @@ from tests.simulation.harness.splitting_table import run_splitting
 from tests.simulation.identity.world import operator_of
 from tests.support.simulated.machine import true_time
 from tests.support.waiting import until
-from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.commands import DiscardStreams
-from trizone.cluster.features import Feature
 from trizone.storagenode.feeds import stream_trimming
+from trizone.storagenode.state.commands.indexes import encode_read
 
 RETENTION_S = 4.0
 SKEW_S = 1.0
@@ -185,7 +184,7 @@ def test_a_trim_from_before_the_upgrade_refuses_every_reader_that_may_have_lost_
     async def story(stream):
         behind, abreast = await reader_of(stream), await reader_of(stream)
         await stream.let_expire()
-        with patch.object(Topology, "enabled", lambda _, feature: feature < Feature.EXPIRED_RECORDS):
+        with patch.object(stream_trimming, "encode_read", lambda positions, *_: encode_read(positions)):
             behind.checkpoint = stream.records[behind.shard][-1]
             await stream.write(1)
             await stream.let_expire()

@@ -12,8 +12,6 @@ from tests.simulation.splits.shelf import ADDS, STATEMENTS, TRANSACTION, batch, 
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.waiting import until
 from trizone.api.http.messages import HttpRequest
-from trizone.cluster.catalog.topology import Topology
-from trizone.cluster.features import Feature
 from trizone.cluster.requests.call import PartitionSplitError
 from trizone.router.request_handler import RequestHandler
 
@@ -120,19 +118,5 @@ def test_a_request_that_is_sent_again_after_a_change_happens_once(change, monkey
             for addition in ADDITIONS:
                 await caller.send(*addition, attempt)
             assert await caller.count() == count
-
-    run(story)
-
-
-def test_attempts_are_told_apart_only_from_the_feature_level_on(monkeypatch):
-    async def story(cluster, caller):
-        await split_shelf(cluster)
-        with monkeypatch.context() as patch:
-            patch.setattr(Topology, "enabled", lambda _, feature: feature < Feature.FIRST_ATTEMPTS)
-            for addition in ADDITIONS * 2:
-                await caller.send(*addition)
-        for addition in ADDITIONS:
-            await caller.send(*addition, 2)
-        assert await caller.count() == len(ADDITIONS)
 
     run(story)

@@ -245,20 +245,6 @@ def test_each_region_has_its_own_destination_which_gets_replicated_changes(kines
     run_splitting(story, EAST, WEST)
 
 
-@pytest.mark.usefixtures("kinesis")
-def test_nothing_is_stored_below_the_feature_level():
-    async def story(table):
-        await begin(table, enable=False)
-        with patch.object(Topology, "enabled", lambda _, feature: feature < Feature.TRIGGERS):
-            for members in (named(), named("nowhere-1")):
-                call = table.regions.clients[EAST].call
-                reply = await call("EnableKinesisStreamingDestination", {"TableName": TABLE, **members})
-                assert "upgraded" in reply.body["message"]
-        assert await listed(table) == []
-
-    run_splitting(story, EAST)
-
-
 async def check_delivered(table, kinesis, expected):
     """Kinesis returns and gets exactly these versions in order, and nothing is left of the disabled destinations."""
 

@@ -13,10 +13,10 @@ from tests.simulation.harness.replicas import installed, newest, numbers, replac
 from tests.simulation.harness.snapshot_cluster import AT_REST_S, ROOMY, TABLE, run
 from tests.simulation.workloads.items import table_definition
 from tests.support.stored_rows import deflated_keys, stored_rows
+from tests.support.unlifted import unlifted
 from tests.support.waiting import until
-from trizone.autoadmin.level_reports import SETTLE_SECONDS
-from trizone.cluster.features import Feature
 from trizone.cluster.runtime.files import read_file
+from trizone.migration.level_floor import is_lifted
 from trizone.storagenode.storage import layout
 
 pytestmark = pytest.mark.extended
@@ -139,22 +139,19 @@ def test_locked_replicas_keep_deflated_rows():
     tell(story, seed=2)
 
 
-def test_nothing_is_deflated_until_the_feature_level_allows_it():
+def test_nothing_is_deflated_until_the_catalog_is_lifted():
     async def story(made):
-        configure(admin := made.cluster.auto_admin, feature_level_max=Feature.DEFLATED_ROWS - 1)
-        await made.start()
-        await made.write(40)
-        await asyncio.sleep(AT_REST_S)
+        with unlifted():
+            await made.start()
+            await made.write(40)
+            await asyncio.sleep(AT_REST_S)
         for name in NAMES:
             hosted = replica(made, name)
             assert newest(made, name).manifest.content_bytes > hosted.partition.applied.size / 2
             own = layout.format_row(hosted.partition_id, hosted.replica.replica)
             assert (deflated_items(made, name), stored_rows(hosted.store)[layout.FORMAT_KEY]) == (0, own)
             assert not is_marked(made, name)
-        configure(admin, feature_level_max=-1)
-        await restart([admin], power_lost=False)
-        await asyncio.sleep(SETTLE_SECONDS + 5)
-        assert topology_of(made.cluster).enabled(Feature.DEFLATED_ROWS)
+        assert await until(lambda: is_lifted(topology_of(made.cluster)))
         await made.write(10)
         await made.settle()
         assert [deflated_items(made, name) for name in NAMES] == [10] * 3

@@ -6,8 +6,6 @@ import pytest
 
 from tests.simulation.harness.replicas import follower, installed, leader, newest, replace_disk, replica
 from tests.simulation.harness.snapshot_cluster import AT_REST_S, PADDING, ROOMY, SMALL, SMALL_STORES, TABLE, run
-from trizone.cluster.catalog.topology import Topology
-from trizone.cluster.features import Feature
 
 pytestmark = pytest.mark.extended
 
@@ -52,14 +50,9 @@ def test_an_idle_table_keeps_no_log_beyond_its_age_and_the_nodes_come_to_rest():
 
 
 @pytest.mark.rotating
-@pytest.mark.parametrize("packed", [True, pytest.param(False, id="older feature level", marks=pytest.mark.slow)])
-def test_a_growing_table_takes_one_snapshot_once_it_rests(monkeypatch, packed):
+def test_a_growing_table_takes_one_snapshot_once_it_rests(monkeypatch):
     monkeypatch.setattr(f"{SNAPSHOTS}.compactor.SPARSE_BYTES", 0)
     monkeypatch.setattr("tests.simulation.harness.snapshot_cluster.PADDING", 1000)
-    enabled = Topology.enabled
-    monkeypatch.setattr(
-        Topology, "enabled", lambda self, each: enabled(self, each) and (packed or each is not Feature.PACKED_SNAPSHOTS)
-    )
 
     async def story(made):
         await made.start()
@@ -69,8 +62,8 @@ def test_a_growing_table_takes_one_snapshot_once_it_rests(monkeypatch, packed):
         assert full_segments(made) == [0, 0, 0]
         name = leader(made)
         manifest, space = newest(made, name).manifest, replica(made, name).store.space()
-        assert bool(manifest.row_bytes) == packed
-        assert not packed or manifest.size + space.file < 3.0 * replica(made, name).partition.applied.size
+        assert manifest.row_bytes
+        assert manifest.size + space.file < 3.0 * replica(made, name).partition.applied.size
         taken = [node.snapshots.copier.taken for node in nodes(made)]
         await asyncio.sleep(AT_REST_S)
         assert [node.snapshots.copier.taken for node in nodes(made)] == taken

@@ -16,12 +16,10 @@ from tests.simulation.splits.steps import active, order, replicas
 from tests.support.damage.pages import Pages, damaged, put_back
 from tests.support.simulated.machine import CutShort
 from tests.support.tiers import tiered
+from tests.support.unlifted import unlifted
 from tests.support.waiting import until
-from trizone.cluster.catalog.topology import Topology
-from trizone.cluster.features import Feature
-from trizone.cluster.wire.replication_pb2 import SnapshotRequest
 from trizone.storagenode.snapshots import downloads, pin_growth
-from trizone.storagenode.snapshots.source import IDLE_SECONDS, SnapshotSource
+from trizone.storagenode.snapshots.source import IDLE_SECONDS
 from trizone.storagenode.snapshots.walking import require_whole
 from trizone.storagenode.storage.layout import ITEM
 
@@ -57,30 +55,14 @@ def test_the_file_is_sent_without_a_snapshot_and_survives_a_power_cut_as_one():
 
 
 @pytest.mark.rotating
-@pytest.mark.parametrize("reason", ["small store", "held upgrade", "older receiver", "older sender"])
-def test_a_snapshot_is_sent_where_a_file_is_not_understood_or_not_worth_it(reason):
-    enabled, serve = Topology.enabled, SnapshotSource.serve
-
-    async def without_new_fields(source, message):
-        request = SnapshotRequest.FromString(message)
-        assert not request.file
-        request.ClearField("pieces")
-        return await serve(source, request.SerializeToString())
-
+def test_a_snapshot_is_sent_where_a_file_is_not_worth_it():
     async def story(rebuild, world):
         await rebuild.prepare(world)
         await rebuild.begin()
         await rebuild.finish()
         assert rebuild.offers == ["snapshot"]
 
-    if reason == "small store":
-        run_rebuild(story, large_store_bytes=32 << 20)
-    elif reason == "held upgrade":
-        with patch.object(Topology, "enabled", lambda self, each: each < Feature.PINNED_FILES and enabled(self, each)):
-            run_rebuild(story)
-    else:
-        with patch.object(SnapshotSource, "serve", without_new_fields):
-            run_rebuild(story)
+    run_rebuild(story, large_store_bytes=32 << 20)
 
 
 def test_it_resumes_after_a_broken_connection_and_repeats_a_damaged_piece():
@@ -253,8 +235,7 @@ def test_a_sender_without_room_for_a_new_snapshot_falls_back_to_the_one_that_it_
             await rebuild.finish()
         assert rebuild.offers == ["file", "snapshot"]
 
-    enabled = Topology.enabled  # only before the upgrade is finished does a large store keep its snapshot
-    with patch.object(Topology, "enabled", lambda self, each: each < Feature.CHECKPOINT_BASES and enabled(self, each)):
+    with unlifted():  # only then does a large store keep its snapshot
         run_rebuild(story, disk_reserve_bytes=64 << 10, **SLOW)
 
 

@@ -9,8 +9,6 @@ from tests.simulation.faults.splits import order_split
 from tests.simulation.harness.client import numbered
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from tests.support.waiting import until
-from trizone.cluster.catalog.topology import Topology
-from trizone.cluster.features import Feature
 from trizone.storagenode.state.commands.forgetting import load_forgotten
 from trizone.storagenode.upkeep import retry_expiry
 
@@ -107,18 +105,5 @@ def test_a_retry_is_recognised_for_90_seconds_wherever_the_checks_fall(begins_s)
         assert (await world.client.call("GetItem", KEY)).body["Item"]["n"] == {"N": "1"}
         await asyncio.sleep(61)
         assert not remembered(world)
-
-    run(1, story, in_memory=True)
-
-
-@pytest.mark.usefixtures("soon_quiet")
-def test_no_entry_is_written_that_an_older_node_cannot_read():
-    async def story(world):
-        await world.start()
-        await world.write(1)
-        with patch.object(Topology, "enabled", lambda _, feature: feature < Feature.QUIET_PARTITIONS):
-            await asyncio.sleep(3 * QUIET_S)
-            assert remembered(world)
-        assert await until(lambda: not remembered(world), 3 * QUIET_S)
 
     run(1, story, in_memory=True)

@@ -23,16 +23,13 @@ from tests.simulation.storage.hidden_rows import (
 from tests.support.waiting import until
 from trizone.cluster.requests.call import Call
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.keys import next_key
 from trizone.formats import export_writer
 from trizone.router.jobs.run import JobRun
-from trizone.storagenode.connections.router_connection import Responder
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.replicas import verified_copy
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.replicas.remote_copies import SWEEP_INTERVAL_S
 from trizone.storagenode.serving import verified_scans
-from trizone.storagenode.serving.verified_scans import VerifiedScans
 from trizone.storagenode.state.expiry import Expiry
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.integrity.verification import Verification
@@ -277,53 +274,6 @@ def test_an_export_ends_although_no_leader_lasts_for_a_whole_partition(monkeypat
 
     export = HeldExport(monkeypatch)
     add = export_writer._OpenFile.add
-    run(1, story)
-
-
-def test_an_export_reads_again_after_an_older_node_has_failed_its_recheck(monkeypatch):
-    """Such a node names no source, and verifies its store before the first page too."""
-
-    def ignoring_rereads(scans, hosted, query, reply=VerifiedScans.verification_reply):
-        query.rereads = False
-        return reply(scans, hosted, query)
-
-    def without_source(responder, reply, rows, send=Responder.query):
-        reply.source, reply.stored_items = b"", 0
-        send(responder, reply, rows)
-
-    async def story(world):
-        damage_at_first_read((await filled(world, leader))[1])
-        await export.start(world)
-        await export.finish(world)
-
-    export = HeldExport(monkeypatch)
-    monkeypatch.setattr(VerifiedScans, "verification_reply", ignoring_rereads)
-    monkeypatch.setattr(Responder, "query", without_source)
-    monkeypatch.setattr("trizone.storagenode.serving.verified_scans.STEP_ROWS", 8)
-    run(1, story)
-
-
-def test_an_older_routers_scan_is_verified_before_its_first_page_and_fails_its_recheck():
-    async def story(world):
-        hide_a_row((await filled(world, leader))[1])
-        assert (await scan(world, 7)).count == ITEMS
-        hide_a_row(replica(world, leader(world)))
-        assert (await scan(world, 7, is_recheck=True)).damaged
-
-    run(1, story)
-
-
-@pytest.mark.usefixtures("_short_memory")
-def test_an_older_routers_scan_learns_of_damage_after_the_node_has_forgotten_it():
-    """If the node refused the page, that router would read on at the next leader, and pass its recheck there."""
-
-    async def story(world):
-        _, hosted = await filled(world, leader)
-        damage_at_first_read(hosted)
-        first = await scan(world, 7, limit=ITEMS // 2)
-        await other_scans_evict_it(world)
-        assert (await scan(world, 7, start=next_key(first.last_key))).damaged
-
     run(1, story)
 
 

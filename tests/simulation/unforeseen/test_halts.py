@@ -30,7 +30,6 @@ from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.state import applying
 from trizone.storagenode.state.applying import WriteBatchBuilder
 from trizone.storagenode.state.partition import PartitionMachine
-from trizone.storagenode.state.writes import pipeline
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 
@@ -150,23 +149,6 @@ def test_a_replica_that_stays_halted_beside_a_busy_leader_takes_bounded_space(bu
         assert hosted.partition.deferred_bytes + hosted.applying.size < 1.5 * SMALL["log_bytes_max"]
 
     run_planted(story, in_memory=False)
-
-
-def test_no_entry_is_deferred_while_an_older_node_would_take_it_for_applied(monkeypatch):
-    monkeypatch.setattr(ReplicaContext, "may_defer", lambda _: False)
-
-    async def story(bed):
-        bed.plant(pipeline, "encode_write")
-        await bed.fails("unforeseen error", "PutItem", Item=item(POISON))
-        bed.mend()
-        await bed.call("PutItem", Item=item(POISON), ConditionExpression="attribute_not_exists(id)")
-        await bed.restart()
-        await bed.world.settle()
-        position = await halt_all(bed)
-        assert all(each.store.applied().position < position for each in bed.replicas())
-        await bed.fails("halted", "GetItem", Key=KEY)
-
-    run_planted(story)
 
 
 @pytest.mark.rotating

@@ -152,7 +152,7 @@ class LoneNode(StorageNode):
         now = self.clock.boottime()
         for node in nodes or self._others:
             beats = self.peers.leads[node]
-            beats.answered(BeatReply(beats.beat(now).sequence, b""), now)
+            beats.answered(BeatReply(beats.beat(now).sequence, b"", beats.timing.lease), now)
 
     def elect_again(self, hosted: HostedReplica) -> None:
         """Make a leader step down and win the next epoch."""

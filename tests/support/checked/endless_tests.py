@@ -4,7 +4,7 @@ import pytest
 
 import batches
 import endless
-from shop_tests import empty, stored
+from shop_tests import stored
 
 
 def test_spinning(empty):

@@ -68,9 +68,12 @@ def take(
     life: int = 1,
     source: int = 1,
     wall_ms: int = NOW_MS,
+    read_ms: int = 0,
 ) -> storage_pb2.WriteReply | storage_pb2.Failure:
-    """Let a partition take another region's changes; its answer."""
-    write = storage_pb2.RegionalWrite(life=life, source=source, position=position, rows=rows, read_ms=wall_ms)
+    """Let a partition take another region's changes; its answer. `read_ms` is the sender's time, if that differs."""
+    write = storage_pb2.RegionalWrite(
+        life=life, source=source, position=position, rows=rows, read_ms=read_ms or wall_ms
+    )
     decision = leader.decide(storage_pb2.Request(regional_write=write), wall_ms)
     assert isinstance(decision, Propose | Answer)
     leader.apply()

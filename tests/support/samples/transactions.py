@@ -73,12 +73,12 @@ def transact(
 
 
 def batch(*new: Item, delete: tuple[tuple[str, int], ...] = (), operation_id: int) -> storage_pb2.Request:
-    """Puts of these items, then deletes of those rows, as a batch from below the feature level."""
+    """Puts of these items, then deletes of those rows, under one operation id."""
     keys = [*(key(each["pk"]["S"], int(each["sk"]["N"])) for each in new), *(key(*row) for row in delete)]
     items, sizes = [dump(each) for each in new], [item_size(each) for each in new]
     return storage_pb2.Request(
         operation_id=operation_id,
-        batch=storage_pb2.Batch(keys=keys, items=items + [b""] * len(delete), sizes=sizes + [0] * len(delete)),
+        writes=storage_pb2.Writes(keys=keys, items=items + [b""] * len(delete), sizes=sizes + [0] * len(delete)),
     )
 
 

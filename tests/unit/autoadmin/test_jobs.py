@@ -15,15 +15,14 @@ from trizone.autoadmin.plans.view import View
 from trizone.cli import job_report
 from trizone.cluster.catalog.jobs import JOBS, Job, PartProgress
 from trizone.cluster.catalog.topology import Topology
-from trizone.cluster.features import Feature
 from trizone.cluster.wire import node_pb2
 from trizone.dynamo.table import Index, KeySchema
 from trizone.toolkit.client.status_model import Status
 
 
-def backfilling(level=Feature.CATALOG_RECORDS):
+def backfilling():
     """Table 1 has the partitions 1 and 2, and gets an index with the table id 2."""
-    catalog = changes.Catalog(Topology(), changes.Counters()).after(changes.first_change(CLUSTER, level))
+    catalog = changes.Catalog(Topology(), changes.Counters()).after(changes.first_change(CLUSTER))
     for node in nodes():
         catalog = catalog.after(changes.with_node(catalog, node))
     (places,) = place_tables(catalog.topology, catalog.topology.nodes, [2], "gathered")
@@ -62,13 +61,6 @@ def test_an_index_job_follows_the_backfill_and_keeps_its_progress_without_leader
 def test_deleting_the_table_cancels_its_index_job():
     catalog = backfilling()
     assert index_job(updated(catalog.after(changes.without_table(catalog, "orders")))).state == "CANCELLED"
-
-
-def test_a_backfill_gets_its_job_when_the_upgrade_ends():
-    catalog = updated(backfilling(level=0))
-    assert index_job(catalog) is None
-    level = Feature.CATALOG_RECORDS
-    assert index_job(updated(catalog.after(changes.with_levels(catalog, level, level)))).running
 
 
 def test_ended_jobs_are_bounded_by_count_and_age(monkeypatch):

@@ -1,7 +1,5 @@
 """Target tracking and warm throughput, minute by minute."""
 
-import dataclasses
-
 import pytest
 from msgspec.structs import replace
 
@@ -11,7 +9,6 @@ from trizone.autoadmin.catalog.changes import with_active_tables, without_table
 from trizone.autoadmin.catalog.record_changes import with_records
 from trizone.autoadmin.scaling import PeakTracker, with_scaled_tables
 from trizone.cluster.catalog.scaling_activities import ACTIVITIES, LEFT_TARGETS
-from trizone.cluster.features import Feature
 from trizone.dynamo.table import ScalableTarget, ScalingDimension, ScalingPolicy, Throughput
 
 POLICY = ScalingPolicy("writes", 70.0, 0)
@@ -19,9 +16,8 @@ TARGET = ScalableTarget(ScalingDimension("Write"), 5, 500, 0, 0, POLICY)
 UNITS = Throughput(100, 100)
 
 
-def catalog_with(level=Feature.DELETED_TABLES, **members):
+def catalog_with(**members):
     catalog = create(sample_catalog(nodes()), replace(sample_table(), **members))
-    catalog = dataclasses.replace(catalog, topology=dataclasses.replace(catalog.topology, feature_level=level))
     return catalog.after(with_active_tables(catalog, [1]))
 
 
@@ -98,12 +94,6 @@ def test_only_the_newest_left_targets_are_kept(limit, monkeypatch):
     monkeypatch.setattr(left_targets, limit, 2 if limit == "NAMES_MAX" else size)
     change = left_targets.with_left_targets(catalog, without_table(catalog, "orders"), "orders", None, "here")
     assert LEFT_TARGETS.all(catalog.after(change).topology.records) == {"newer": (TARGET,), "orders": (TARGET,)}
-
-
-def test_no_target_is_left_while_older_processes_may_run():
-    catalog = catalog_with(scaling=(TARGET,), level=Feature.DELETED_TABLES - 1)
-    deletion = without_table(catalog, "orders")
-    assert left_targets.with_left_targets(catalog, deletion, "orders", None, "here") == deletion
 
 
 def test_activities_go_with_their_table():

@@ -53,15 +53,6 @@ def test_encoding_preserves_nodes_old_voters_and_log_replicas(membership: Member
     assert Membership.decode(membership.encode()) == membership
 
 
-def test_format_1_is_still_decoded_unless_truncated() -> None:
-    """Format 1 lists only the voters, without their nodes."""
-    data = bytes.fromhex("01 0500000000000000 0200 0700000000000000 0900000000000000")
-    assert Membership.decode(data) == Membership((7, 9), 5)
-    for cut in range(len(data)):
-        with pytest.raises(ValueError, match="membership"):
-            Membership.decode(data[:cut])
-
-
 def test_a_joint_membership_needs_majorities_of_the_old_and_the_new_voters() -> None:
     assert is_majority(JOINT, {1, 2})
     assert not is_majority(JOINT, {1, 4})

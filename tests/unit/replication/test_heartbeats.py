@@ -125,7 +125,7 @@ def test_replies_to_older_or_unknown_beats_are_ignored() -> None:
     first, second = (pair.follower.receive(beat, 2.0, pair.follows).reply for beat in beats)
     pair.leader.answered(second, 2.1)
     pair.leader.answered(first, 2.2)
-    pair.leader.answered(BeatReply(99, b""), 2.3)
+    pair.leader.answered(BeatReply(99, b"", 0.6), 2.3)
     assert pair.leader.confirmed_at(7, 1) == 2.0
     assert pair.leader.last_answer_at == 2.1
 
@@ -293,9 +293,7 @@ def test_a_leader_notices_a_peer_that_is_silent_or_refuses() -> None:
     assert not pair.leader.silent(9.0, 0.3)
 
 
-@pytest.mark.parametrize(
-    ("promised", "lease", "interval"), [(0.0, 0.6, 0.15), (0.3, 0.3, 0.15), (1.2, 1.2, 0.3), (6.0, 3.0, 0.75)]
-)
+@pytest.mark.parametrize(("promised", "lease", "interval"), [(0.3, 0.3, 0.15), (1.2, 1.2, 0.3), (6.0, 3.0, 0.75)])
 def test_a_scaled_leader_keeps_to_what_its_follower_promises(promised, lease, interval):
     timing = Timing().scaled(5)
     leader = LeaderBeats(timing=timing)

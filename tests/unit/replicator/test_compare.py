@@ -53,6 +53,8 @@ class Region:
     def __init__(self, name: str, partitions: int) -> None:
         self.name, self.table = name, TABLES[name]
         self.leaders = {number: Leader(table=self.table) for number in range(1, partitions + 1)}
+        for leader in self.leaders.values():
+            leader.partition.roll_call.has_passed = lambda _number: True
         places = [
             Partition(number, self.table.id, low, KeyRange.of_hashes(low, high).high, (ReplicaPlace(1, 1, "a"),))
             for number, (low, high) in enumerate(split_hashes(partitions), 1)
@@ -203,7 +205,7 @@ async def test_a_large_request_stops_at_the_turn_that_a_transaction_blocks() -> 
     assert (await applier.apply(request)).taken == len(east.rows()) == 400
 
 
-async def test_an_older_release_revives_nothing_over_a_broken_link() -> None:
+async def test_a_late_comparison_revives_nothing_over_a_broken_link() -> None:
     east = Region(EAST, 1)
     broken = with_link(east.table, replica_of(east.table, WEST), LinkRecord("BROKEN", lacks_tombstones=True))
     east.topology = east.topology.with_update(CatalogUpdate("c", 1, 1, 2, tables=(CatalogTable(broken, 2),)))

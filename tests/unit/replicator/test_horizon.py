@@ -54,9 +54,11 @@ class World:
             if partition == 1:
                 self.dropped.append((call.operation.stamp, call.operation.orphans))
             return storage_pb2.Reply(write=storage_pb2.WriteReply(dropped=1))
+        if isinstance(call.operation, storage_pb2.Digest):  # the size of the tombstones, which is within the bound
+            return storage_pb2.Reply(digest={})
         assert isinstance(call.operation, storage_pb2.ReadRegion)
         settled = self.here.get((partition, call.operation.number), 0)
-        return storage_pb2.Reply(region=storage_pb2.RegionReply(settled=settled, tombstones=self.tombstones))
+        return storage_pb2.Reply(region=storage_pb2.RegionReply(settled=settled, tombstones=self.tombstones, term=1))
 
     async def rounds(self, seconds: float) -> None:
         """A round now, and one after so many seconds."""

@@ -5,6 +5,7 @@ from typing import Any, cast
 
 from tests.support.fakes.router import ManualClock
 from tests.support.samples.regional import EAST, WEST, global_table
+from tests.support.simulated.machine import SeededRandom
 from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, Partition, ReplicaPlace, Topology
 from trizone.cluster.requests.call import Call, StalePlanError
 from trizone.cluster.runtime.clock import Clock
@@ -55,9 +56,14 @@ class World:
         self.slept: list[float] = []
         self.peers = cast(PeerRegions, _Way(self))
         self.attester = RegionAttester(
-            EAST, self, self.peers, None, level_of=lambda _region: 0, lacks_settings_of=lambda _region: False
+            EAST,
+            self,
+            self.peers,
+            SeededRandom(1),
+            has_heard_from=lambda _region: True,
+            lacks_settings_of=lambda _region: False,
         )
-        self.large_requests = {WEST: asyncio.Semaphore(1)}
+        self.large_requests = {WEST: asyncio.Semaphore(0)}  # so each read is sent by itself
         key = LinkKey(TABLE.id, 11, WEST, REPLICA.number, REPLICA.since)
         self.link = Link(key, self, self.sleep)
 
@@ -70,7 +76,7 @@ class World:
 
     async def call(self, call: Call) -> storage_pb2.Reply:
         if isinstance(call.operation, storage_pb2.ReadRegion):
-            return storage_pb2.Reply(region=storage_pb2.RegionReply(waiting=9, waiting_since_ms=8))
+            return storage_pb2.Reply(region=storage_pb2.RegionReply(waiting=9, waiting_since_ms=8, term=1))
         assert isinstance(call.operation, storage_pb2.ReadChanges)
         self.reads.append(call.operation)
         if not self.changes:
@@ -91,7 +97,9 @@ class _Way:
     def __init__(self, world: World) -> None:
         self._world = world
 
-    async def call(self, region: str, method: str, request: Any, _kind: object) -> regions_pb2.ApplyReply:
+    async def call(self, region: str, method: str, request: Any, kind: type) -> Any:
+        if method in ("RollCall", "Attest"):
+            return kind()
         assert (region, method) == (WEST, "Apply")
         copy = regions_pb2.ApplyRequest()
         copy.CopyFrom(request)

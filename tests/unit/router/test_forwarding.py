@@ -95,7 +95,7 @@ async def test_the_setting_and_the_signature_choose_the_region(start, caplog, mo
     ("region", "settings", "said"),
     [
         (SOUTH, {}, f"belongs to the region {SOUTH}"),  # it could pass the request on, which would allow loops
-        (WEST, {"regions": ()}, "is too old"),
+        (WEST, {"regions": ()}, "is no Trizone router"),
         (WEST, SECURED, "the same regions_token"),
         (WEST, {"auth": "enforce"}, "need a regions_token"),
     ],

@@ -114,6 +114,7 @@ def test_a_cluster_that_does_not_answer_can_be_upgraded_but_not_scaled_down(monk
 
     release = SimpleNamespace(pods=pods)
     monkeypatch.setattr(helm_hooks, "trizone", unreachable)
+    helm_hooks.check_level()
     check(release, kept=["a", "b"])
     with pytest.raises(HookError, match="No process answers"):
         check(release, kept=["a"])
@@ -152,3 +153,12 @@ def test_a_new_cluster_may_join_those_of_other_aliases_and_releases():
     check_name("shop", "shop", clusters(old=None, blog="blog/db", shops="shops"))
     with pytest.raises(HookError, match="cluster mine by"):
         check_name("shop-db", "shop/db", clusters(shop="shop/cache", mine="shop/db"))
+
+
+@pytest.mark.parametrize("level", [0, 44, 54])
+def test_a_cluster_below_the_floor_is_not_rolled(monkeypatch, level):
+    monkeypatch.setattr(helm_hooks, "trizone", lambda *_: json.dumps([{"feature_level": level}]))
+    with pytest.raises(HookError, match=f"level {level}, and this version needs 55. Upgrade to 0.7.0 first"):
+        helm_hooks.check_level()
+    level = 55
+    helm_hooks.check_level()

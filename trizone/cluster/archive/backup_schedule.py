@@ -1,7 +1,7 @@
 """The catalog's record of the scheduled cluster backups, which `trizone cluster backup --keep` writes. Pure.
 
 A backup is scheduled only if this record lists it. The list is in the order of the runs, so no clock decides which
-backup is the oldest. A command of release 0.6.0 drops the fields that it does not know, so those only add detail.
+backup is the oldest.
 """
 
 from collections.abc import Mapping
@@ -27,7 +27,7 @@ class ScheduleEntry(msgspec.Struct, frozen=True, omit_defaults=True):
     """One scheduled backup. A discarded one stays listed until all its parts are deleted.
 
     `root` is the history that made it, and `time` that of its copy of the catalog. Both are set once it is done. A
-    partial backup has the earliest time of its `saved_at` instead, so that an older auto-admin reports it as overdue.
+    partial backup has the earliest time of its `saved_at` instead.
     """
 
     name: str

@@ -55,4 +55,6 @@ async def verify_stores(
                 has_ended = node_pb2.VerifyReply.FromString(reply).has_ended
             on_checked(done := done + 1, total)
 
-    await asyncio.gather(*map(verify_on, partitions))
+    async with asyncio.TaskGroup() as group:
+        for node in partitions:
+            group.create_task(verify_on(node))

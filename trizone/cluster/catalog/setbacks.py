@@ -44,7 +44,7 @@ def held_for_setback(topology: Topology, table: Table, partition: int, membershi
     record = topology.partition(partition)
     if record is None or force_order(topology, partition) is not None:
         return table
-    if not is_newly_forced(topology, record, membership.replicas(), membership.version):
+    if not is_newly_forced(record, membership.replicas(), membership.version):
         return table
     jobs = JOBS.all(topology.records).values()
     if table.journal or any(job.running and job.table == table.id and job.kind != INDEX_JOB for job in jobs):

@@ -69,18 +69,12 @@ class ArchiveClient:
         """Return the region's time, if auto-admin knows it. Raises ApiError."""
         return (await self._call(admin_pb2.ArchiveRequest())).agreed_time or None
 
-    async def activity(self, tables: Iterable[int]) -> BackupActivity | None:
-        """Hurry the tables' new backups, and return their state; None if auto-admin is too old. Raises ApiError."""
+    async def activity(self, tables: Iterable[int]) -> BackupActivity:
+        """Hurry the tables' new backups, and return their state. Raises ApiError."""
         reply = await self._call(admin_pb2.ArchiveRequest(asks_activity=True, watched=tables))
-        if not reply.HasField("activity"):
-            return None
         report = reply.activity
         idle_s, problems = dict(report.idle_s), dict(report.problems)
         return BackupActivity(idle_s, problems, report.has_claim, report.turn_wait_s, dict(report.fractions))
-
-    async def problem(self, table: int) -> str:
-        """Return why the table cannot be archived, or "". It may take seconds. Raises ApiError."""
-        return (await self._call(admin_pb2.ArchiveRequest(table=table))).problem
 
     async def create_backup(self, table: Table, name: str, now: float, random: RandomSource) -> tuple[str, Backup]:
         """Start a backup of a moment within this call, and return its id and record. Raises ApiError."""

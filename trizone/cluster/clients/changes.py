@@ -37,9 +37,9 @@ class CatalogChanges:
     ) -> Table:
         """Create `table`, whose id auto-admin assigns. Return the stored definition once this process sees it.
 
-        A `record`, such as the job that fills the table, is stored in the same change, except by an auto-admin of
-        release 0.2.0. `inherits_key` says that the table's KMS key comes from a backup or another region, and not from
-        a client. Raises ApiError: auto-admin's, or `ServiceUnavailable` when none answers.
+        A `record`, such as the job that fills the table, is stored in the same change. `inherits_key` says that the
+        table's KMS key comes from a backup or another region, and not from a client.
+        Raises ApiError: auto-admin's, or `ServiceUnavailable` when none answers.
         """
         wire = None if record is None else record_to_wire(record)
         request = admin_pb2.TableRequest(

@@ -212,7 +212,7 @@ class _RecoveryClient:
         try:
             reply = await self._transport.call(member, METHOD, step.SerializeToString(), timeout_s)
         except TransportError:
-            reason = f"Auto-admin {member} does not answer this command. If it runs an older release, upgrade it."
+            reason = f"Auto-admin {member} does not answer this command."
             return admin_pb2.RecoveryReply(error_message=reason, patience_s=BRIEF_PATIENCE_S)
         return admin_pb2.RecoveryReply.FromString(reply)
 

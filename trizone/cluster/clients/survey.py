@@ -112,7 +112,7 @@ async def take_survey(
 
 
 async def add_disk_use(survey: Survey, transport: Transport, cluster_id: str) -> Survey:
-    """Ask the nodes that have answered the survey where their bytes are. Older ones do not know the call."""
+    """Ask the nodes that have answered the survey where their bytes are."""
     addresses = [node_pb2.Report.FromString(report).node.address for report in survey.reports]
     answers = await _call_all(transport, addresses, disk_use.METHOD, cluster_id.encode(), disk_use.WAIT_S + TIMEOUT_S)
     return msgspec.structs.replace(survey, disk_use=list(answers.values()))

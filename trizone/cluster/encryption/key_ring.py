@@ -137,7 +137,9 @@ class KeyRing:
             if is_due:
                 self._unreachable = {key: why for key, why in self._unreachable.items() if key in by_master}
                 due = self._clock.boottime() + self._interval_s
-            await asyncio.gather(*map(self._check_group, by_master.values()))
+            async with asyncio.TaskGroup() as group:
+                for entries in by_master.values():
+                    group.create_task(self._check_group(entries))
 
     async def _check_group(self, entries: list[_RingEntry]) -> None:
         """Check the entries of one master key. They take turns to stand for all, so a quiet round costs one call.

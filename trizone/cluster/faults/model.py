@@ -213,7 +213,6 @@ REQUEST_KINDS: Final = frozenset(name for name, kind in KINDS.items() if "next" 
 """Those that count their hits."""
 TRIGGER_KINDS: Final = frozenset({"duplicate-batch", "slow-trigger"})
 """Their hits are batches."""
-PAGE_KINDS: Final = frozenset({"short-page", "empty-page"})
 """Their hits are the pages that they have changed."""
 STOP_KINDS: Final = frozenset({"kill", "freeze"})
 """Those that keep a node from running."""

@@ -84,7 +84,7 @@ def replaced_refusal(own: object, former: object, holder: Introduction | None = 
 
 
 async def run_at(transport: CheckedTransport, address: str, node: Introduction) -> int:
-    """Return the run of this node that answers at the address, or 0. Older releases answer too."""
+    """Return the run of this node that answers at the address, or 0."""
     request = node_pb2.CatalogRequest(cluster_id=node.cluster_id).SerializeToString()
     timeout_s = PROBE_TIMEOUT_S * transport.timer_scale
     try:

@@ -1,8 +1,8 @@
 """Records in a router what each request read and wrote, for `trizone design advise`.
 
 It works like the feed of request_feed.py. A client polls `PATH` with cursors that say what it has seen, and the router
-records into a bounded ring only while this feed is `watched`, that is, shortly after a poll. An older router that lacks
-this feed answers with a page of the other one. Units are DynamoDB's capacity units.
+records into a bounded ring only while this feed is `watched`, that is, shortly after a poll.
+Units are DynamoDB's capacity units.
 """
 
 from collections.abc import Sequence
@@ -75,10 +75,10 @@ class UsageRecord(msgspec.Struct, frozen=True):
 
 
 class UsagePage(FeedPosition, frozen=True):
-    """The requests since a cursor, with their tables as they were then. An older router gives no `usage`."""
+    """The requests since a cursor, with their tables as they were then."""
 
     time: float = 0.0
-    usage: list[UsageRecord] | None = None
+    usage: list[UsageRecord] = msgspec.field(default_factory=list)
     tables: Sequence[Table] = ()
 
 

@@ -1,6 +1,6 @@
 """What travels beside each call and each opening of a stream: whom it is for, and who sends it. Pure.
 
-`cluster/identity/` fills in envelopes and checks them. Releases up to 0.5.0 send none, and ignore those they get.
+`cluster/identity/` fills in envelopes and checks them.
 """
 
 from typing import Final
@@ -30,6 +30,8 @@ class Introduction(msgspec.Struct, frozen=True, omit_defaults=True):
     leader_run: int = 0
     """The run of the last leader of auto-admin that it has heard of. It is never stored, so no copy inherits it."""
     hears_leader: bool = False
+    required_level: int = 0
+    """Of its catalog. Release 0.7.0 does not say."""
 
     def __str__(self) -> str:
         role = _ROLE_NAMES.get(self.role, self.role)

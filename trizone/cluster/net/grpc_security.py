@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 TOLD_MAX = 1_000
 """The maximum number of logged rejections, so that an attacker cannot fill the disk."""
 LOGIN_KEY = "trizone-login"
-"""The metadata in which a command names its user and machine, for the audit log. Older versions ignore it."""
+"""The metadata in which a command names its user and machine, for the audit log."""
 
 _SILENT = "it is unreachable, hangs, or closes the connection"
 _log = logging.getLogger(__name__)

@@ -92,7 +92,7 @@ class SendPolicy:
         return self._pinged_at is None and (not self.pipelined_max or now >= self.ping_at)
 
     def ping_sent(self, now: float) -> None:
-        """Start to time a ping. No other follows until it is answered, which an older node never does."""
+        """Start to time a ping. No other follows until it is answered."""
         self._pinged_at, self.ping_at = now, inf
 
     def ping_answered(self, now: float, *, has_spare_cpu: bool) -> None:

@@ -10,7 +10,7 @@ def has_gap(reply: storage_pb2.StreamReply, position: int, number: int = 0) -> b
     """
     if not reply.known and position <= 1:  # the bounds of the empty shard that stands for a forgotten stream
         return False
-    if not reply.expired_position:  # as from an older node
+    if not reply.expired_position:  # a trim by release 0.6.0 or older names no record
         return reply.first < reply.trimmed and position <= reply.trimmed
     last_expired = reply.expired_position, reply.expired_number
     return reply.first < reply.expired_position and (position, number) <= last_expired

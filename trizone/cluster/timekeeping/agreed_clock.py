@@ -91,7 +91,7 @@ class AgreedClock:
             self._stamps_wait_until = None
 
     def follow_calendar(self) -> None:
-        """Trust the local calendar, as a cluster must while some of its processes cannot compare theirs."""
+        """Trust the local calendar without any comparison."""
         self._origin = None
         self._trust = Trust.AGREED
         self._is_known = True

@@ -49,7 +49,7 @@ def refusal_text(error: ApiError) -> str:
     """Why the mappings cannot be listed."""
     if error.type == "AccessDeniedException":
         return f"Your policies do not let you list triggers. {error.message}"
-    return f"The router does not list triggers; it may be of an earlier version. {error.message}"
+    return f"The router does not list triggers. {error.message}"
 
 
 def mapping_row(mapping: Json) -> Cells:

@@ -160,11 +160,6 @@ class StackTemplate:
         self.imports = sorted(names.imports)
 
     @property
-    def has_amplify_tables(self) -> bool:
-        """Whether any of `resources` was written as one of Amplify's tables."""
-        return any(kinds.WRITTEN_TYPE in kinds.origin(self._names.resources[name]) for name in self.resources)
-
-    @property
     def processed(self) -> dict[str, Any]:
         """The template after its loops and its SAM and Amplify resources have been expanded."""
         return members(self._document.data)

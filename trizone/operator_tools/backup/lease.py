@@ -1,8 +1,7 @@
 """Tells a scheduled run that is under way from one that was abandoned.
 
 A run renews its lease in the catalog's `BackupSchedule`. The lease lasts as long as the run would wait for an absent
-auto-admin. Another run takes over only once the lease has ended and the tables' backups have ended or are stuck. The
-latter protects the commands of release 0.6.0, which have no lease.
+auto-admin. Another run takes over only once the lease has ended and the tables' backups have ended or are stuck.
 """
 
 import asyncio

@@ -71,7 +71,7 @@ class OwnArchive:
         clock = asyncio.get_running_loop().time
         give_up_at = clock() + NEW_FOLDER_WAIT_S
         while await self._is_missing() and clock() < give_up_at:
-            if (report := await client.activity(())) is not None and report.has_claim:
+            if (await client.activity(())).has_claim:
                 break
             await asyncio.sleep(POLL_S)
         await self._check()

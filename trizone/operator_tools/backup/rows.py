@@ -17,7 +17,7 @@ class RelayedRows:
     """An adapter that lets backup and restore reuse the routers' code for internal tables, by relaying its calls.
 
     That code takes a `RowContext`, which has a `catalog` (`topology`, `refresh`) and an `executor` (`call`,
-    `call_all`). This object is all three. It needs the feature level STACK_BACKUPS. All methods raise ApiError.
+    `call_all`). This object is all three. All methods raise ApiError.
     """
 
     def __init__(self, admin: AdminConnection, topology: Topology) -> None:

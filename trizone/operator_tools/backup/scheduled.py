@@ -132,8 +132,8 @@ class ScheduledBackup:
             return
         clock = asyncio.get_running_loop().time
         give_up_at = clock() + CLAIM_WAIT_S
-        while (report := await client.activity(())) is not None and clock() < give_up_at:
-            if report.has_claim:
+        while clock() < give_up_at:
+            if (await client.activity(())).has_claim:
                 with suppress(ObjectStoreError):  # the backup matters more, and the retention after it reports this
                     await self._retention.apply(keep)
                 return

@@ -20,6 +20,7 @@ import time
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import UTC, datetime
+from pathlib import Path
 
 from trizone.cluster.configuration import GATE_VARIABLE, PREFIX
 from trizone.cluster.identity.set_aside import times_set_aside
@@ -31,6 +32,7 @@ from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.system.kernel import usable_cores
 from trizone.cluster.system.processes import raise_small_file_limit
 from trizone.errors import CommandError
+from trizone.migration.revival import revive
 from trizone.operator_tools.launcher import privacy, seed
 from trizone.operator_tools.launcher.access import access_of
 from trizone.operator_tools.launcher.composition import (
@@ -53,7 +55,6 @@ from trizone.operator_tools.launcher.lost_folder import wait_until_lost
 from trizone.operator_tools.launcher.node_faults import serve_node_faults
 from trizone.operator_tools.launcher.options import UpOptions, check_options
 from trizone.operator_tools.launcher.readiness import wait_for_roll_call, wait_until_ready, wait_until_served
-from trizone.operator_tools.launcher.revival import advice_for_a_copy, revive
 from trizone.operator_tools.launcher.supervisor import Child, Command, on_signals
 from trizone.operator_tools.launcher.tls import make_certificates, with_certificates
 from trizone.toolkit.client.operator_access import FOLDER
@@ -62,6 +63,7 @@ from trizone.toolkit.local.data_directory import ClusterFile, DataDirectory, Pro
 from trizone.toolkit.local.discovery import announced
 from trizone.toolkit.local.parent import import_path
 from trizone.toolkit.local.temporary import temporary_folder
+from trizone.toolkit.terminal.text import command_line
 
 GRACE_S = {"cache": 5.0, "router": 5.0, "replicator": 5.0, "storagenode": 10.0, "autoadmin": 5.0}
 """The shutdown order, and each service's grace period."""
@@ -406,7 +408,7 @@ class Launcher:
         failures = [f"{name}: {child.failure}" for name, child in self._children.items() if child.failure]
         if self._too_many_unfit():
             if self._was_interrupted:
-                failures.append(advice_for_a_copy(self._directory.path))
+                failures.append(_advice_for_a_copy(self._directory.path))
             failures += [f"{name}: {child.unfit}" for name, child in self._children.items() if child.unfit]
         if failures:
             raise CommandError(failures[0])
@@ -522,3 +524,14 @@ class Launcher:
         for role, grace_s in GRACE_S.items():
             names = [member.name for member in self._members if member.record.role == role]
             await asyncio.gather(*(self._children[name].stop(grace_s) for name in names))
+
+
+def _advice_for_a_copy(data: Path) -> str:
+    """Say what to do if most nodes have stopped, and the directory may be the copy of a running cluster."""
+    recover = command_line("node", "recover", "NODE", "--accept-loss", "--unsafe", "--data", data)
+    return (
+        "Most storage nodes have stopped, for the reasons above. If this directory was copied while its cluster ran, "
+        "their logs are of different moments, and no disk is at fault: do not empty their folders. Stop the original "
+        "and copy it again, since large stores do not survive a copy under writes. Without those, you can instead "
+        f"give up the last writes for each stopped NODE: {recover}"
+    )

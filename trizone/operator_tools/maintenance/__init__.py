@@ -1,5 +1,5 @@
 """Decides whether processes may stop, decommissions storage nodes, and follows an upgrade.
 
 Every decision comes from a fresh survey, and a missing answer counts against the action. The checks use only what
-older releases report too, so they work during an upgrade. Start with `facts`.
+the previous release reports too, so they work during an upgrade. Start with `facts`.
 """

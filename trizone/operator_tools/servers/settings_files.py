@@ -18,6 +18,7 @@ from trizone.cluster.settings import (
     format_values,
 )
 from trizone.errors import CommandError
+from trizone.migration.retired_settings import without_retired
 from trizone.operator_tools.servers.layout import PlacedProcess, ServerLayout
 from trizone.operator_tools.servers.servers_file import ServersFile, is_address
 
@@ -48,7 +49,7 @@ _NOT_FOR_NODES: Final = re.compile(r"archive|s3_\w+")
 def settings_files(file: ServersFile, layout: ServerLayout) -> dict[PlacedProcess, bytes]:
     """Return the settings that each process reads after cluster.toml. Raises CommandError."""
     known = {name for kind in _KINDS.values() for name in kind.__struct_fields__}
-    for name in file.settings:
+    for name in without_retired(file.settings):
         if name not in known:
             error = file.mistake(f"{name!r} is not a setting", "settings", name)
             raise CommandError(f"{error}{suggestion(closest(name, known))}")

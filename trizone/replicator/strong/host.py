@@ -20,13 +20,13 @@ from typing import Final
 
 from trizone.cluster.failures import failed_action
 from trizone.cluster.net.envelope import Envelope
-from trizone.cluster.net.owner_stream import BatchedStream, OwnerStream
+from trizone.cluster.net.owner_stream import PAUSE_SECONDS, BatchedStream, OwnerStream
 from trizone.cluster.net.transport import Stream, Transport
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError, overloaded
 from trizone.dynamo.journals import JOURNALS
-from trizone.replicator.peers import PeerRegions
+from trizone.replicator.peers import PeerError, PeerRegions
 from trizone.replicator.strong.context import JournalContext
 from trizone.replicator.strong.journal import DISSOLVED, OwnedJournal, catalog_status
 from trizone.replicator.strong.ownership import RENEW_INTERVAL_S, JournalOwnership
@@ -39,6 +39,7 @@ CALL_BYTES_MAX: Final = 128 << 20
 """Routers' requests are refused as overload while the unanswered ones take more memory than this."""
 CALL_OVERHEAD: Final = 2 << 10
 SIZE_CHECK_INTERVAL_S: Final = 2.0
+ADMIT_TIMEOUT_S: Final = 2.0
 FULL: Final = "The table's journal has reached journal_bytes_max, because one of its regions does not apply it"
 
 _log = logging.getLogger(__name__)
@@ -240,7 +241,16 @@ class _OwnerTerm:
                     link = self._links[region] = OwnerStream(
                         self._transport, self._peers.addresses(region), METHOD, to=Envelope(region=region)
                     )
-                    self._tasks.restarting("journal_link", link.run)
+                    self._tasks.restarting("journal_link", partial(self._run_link, region, link))
+
+    async def _run_link(self, region: str, link: OwnerStream) -> None:
+        """Keep the stream to a region open, from the moment that it is known to be new enough."""
+        while not self._peers.is_admitted(region):
+            try:
+                await self._peers.admit(region, ADMIT_TIMEOUT_S)
+            except PeerError:
+                await asyncio.sleep(PAUSE_SECONDS)
+        await link.run()
 
     async def _tick(self) -> None:
         self._follow_catalog()

@@ -67,7 +67,7 @@ class JournalRollCall:
         self._deadline = math.inf
         self._told = dict.fromkeys(self._peers, head.flushes)  # the count in the last message to each peer
         self._barrier = regions_pb2.JournalEntry(id=context.new_id(), region=context.settings.region)
-        # The ordinary doubt covers counts that no peer had saved, and peers of older releases, which keep none.
+        # The ordinary doubt covers counts that no peer had saved.
         voter.core.doubt = _LastingDoubt() if head.went_back else Doubt(self._wait_s)
 
     @property

@@ -8,6 +8,7 @@ from trizone.cluster.configuration import implied_by
 from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.cluster.settings import AutoAdminSettings, RouterSettings, Settings, StorageNodeSettings
 from trizone.errors import CommandError
+from trizone.migration.retired_settings import without_retired
 from trizone.operator_tools.launcher.composition import overridden
 from trizone.testing.embedded.observable_settings import ADMIN_SETTINGS, NODE_SETTINGS, ROUTER_SETTINGS
 from trizone.toolkit.client.router_client import RouterClient
@@ -37,6 +38,7 @@ class ServerOptions:
     """Whether to repair the table definitions that moto accepts and DynamoDB refuses."""
 
     def __post_init__(self) -> None:
+        self.settings = without_retired(self.settings)
         known = {*ROUTER_SETTINGS, *NODE_SETTINGS, *ADMIN_SETTINGS, *OWN_SETTINGS}
         unknown = self.settings.keys() - known
         if name := min(unknown, default=""):

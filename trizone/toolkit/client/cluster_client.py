@@ -39,7 +39,7 @@ from trizone.dynamo.access.readings import ambiguous_policies
 from trizone.dynamo.access.user import User
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import decode_table
-from trizone.errors import ClientError, CommandError, SetupError, UnreachableError
+from trizone.errors import CommandError, SetupError, UnreachableError
 from trizone.toolkit.client import replicators
 from trizone.toolkit.client.disk_status import disk_use_of
 from trizone.toolkit.client.dynamo_client import UNSIGNED
@@ -175,10 +175,7 @@ class ClusterClient:
     def survey(self, path: str = PATH) -> Survey:
         """Collect the reports of all processes. `path` is the page to read if a router has to ask them."""
         if isinstance(self.target, Endpoint):
-            if path == DISK_PATH:
-                with suppress(ClientError):  # an older router lacks the page
-                    return self.router.ask(Survey, "GET", path)
-            return self.router.ask(Survey, "GET", PATH if path == DISK_PATH else path)
+            return self.router.ask(Survey, "GET", path)
         admins, nodes = self._addresses()
         file_users = [key.user for key in _file_keys(self.settings)]
         survey = asyncio.run(survey_as_operator(self.settings, admins, nodes, file_users, disks=path == DISK_PATH))

@@ -270,7 +270,7 @@ def _faults_of_absent_nodes(status: Status) -> dict[str, InjectedFault | None]:
 
 
 def _advised(subject: str, paragraph: str) -> StatusFinding:
-    """Return the warning for a paragraph that ends with its remedy, as other processes and older versions send them."""
+    """Return the warning for a paragraph that ends with its remedy, as other processes send them."""
     _, separator, last_sentence = paragraph.rpartition(". ")
     return StatusFinding("warning", subject, paragraph, last_sentence if separator else "")
 

@@ -25,7 +25,7 @@ from trizone.cluster.monitoring.kept_requests import (
     RouterIdentity,
 )
 from trizone.cluster.monitoring.request_feed import RequestRecord
-from trizone.errors import AccessError, ClientError, RefusedError
+from trizone.errors import AccessError, ClientError
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.client.target import parse_endpoint
 
@@ -89,7 +89,7 @@ class _RouterSearch[Record]:
     def run(self, routers: Sequence[RouterClient]) -> Collected[Record]:
         """Poll the given routers, then the missing ones at their own addresses, and then the shared addresses."""
         self._entries = self._poll(routers)
-        if not self._entries:  # a frozen or older router may share its address with others
+        if not self._entries:  # a frozen router may share its address with others
             repeated = list(routers) * (THREADS // len(routers))
             self._entries = self._poll(repeated)[:1]
         if not self._entries:
@@ -160,12 +160,9 @@ class _RouterSearch[Record]:
         """Return a sentence for each listed router and each given address that has not answered."""
         errors = dict(self._errors)
         problems = []
-        # A router of an older version refuses the route, and does not say who it is.
-        has_met_older = any(isinstance(each, RefusedError) for each in errors.values())
         for router in self._missing(listed or ()):
             error = errors.pop(router.address, None) or errors.pop(router.advertised, None)
-            guess = "It may be too old to keep requests." if has_met_older else "No poll reached it."
-            problems.append(f"Router {router} did not answer. {error or guess}")
+            problems.append(f"Router {router} did not answer. {error or 'No poll reached it.'}")
         for entry in self._entries:
             errors.pop(entry.endpoint.address, None)
         problems.extend(str(each) for each in errors.values())

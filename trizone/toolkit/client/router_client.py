@@ -52,7 +52,7 @@ class RouterClient(DynamoClient):
         self.endpoint = unsigned.probe()
         if unsigned.headers.get(CLUSTER_HEADER) != cluster_tag(cluster_id):
             raise UnreachableError(
-                f"The server at {self.endpoint} is not a router of cluster {cluster_id}, or is too old to tell; "
+                f"The server at {self.endpoint} is not a router of cluster {cluster_id}; "
                 "name the cluster with --endpoint."
             )
 
@@ -170,12 +170,9 @@ def _refusal(endpoint: Endpoint, path: str, error: ApiError) -> ClientError:
         return RefusedError(
             "Nothing was changed: this is not a test server. Start one with trizone up --single-process."
         )
-    if path.startswith(KEPT_PATH) and error.status == 404:
-        return RefusedError(f"The server at {endpoint} is too old to keep requests, or is not a Trizone router.")
-    if is_command and error.status == 404:
+    if (is_command or path.startswith(KEPT_PATH)) and error.status == 404:
         return RefusedError(
-            f"The server at {endpoint} is too old for this command, or is not a Trizone router; "
-            "name the cluster with --config or --data."
+            f"The server at {endpoint} is not a Trizone router; name the cluster with --config or --data."
         )
     advice = "name a router's endpoint" if path == "/" else "try --config or --data, if it is Trizone at all"
     return UnreachableError(f"{endpoint} answers {path} with HTTP status {error.status}; {advice}.")

@@ -63,7 +63,7 @@ class BrokenLink:
 
 
 def impaired_nodes(reports: Iterable[node_pb2.Report]) -> tuple[ImpairedNode, ...]:
-    """Return the impaired nodes, ordered by name. An older node reports only a shortage of space."""
+    """Return the impaired nodes, ordered by name. A shortage of space counts before it is judged."""
     found = []
     for report in sorted(reports, key=lambda report: report.node.name):
         state = report.impairment

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from trizone.cluster.monitoring.request_feed import FeedCursors
 from trizone.cluster.monitoring.usage_feed import PATH, UsagePage
-from trizone.errors import ClientError, RefusedError
+from trizone.errors import ClientError
 from trizone.toolkit.client.router_client import RouterClient
 
 POLL_S: Final = 0.2
@@ -63,8 +63,6 @@ class UsageWatcher:
 
     def _fetch(self) -> UsagePage:
         page = self._router.ask(UsagePage, "GET", f"{PATH}{self._cursors}")
-        if page.usage is None:
-            raise RefusedError(f"The router at {self._router.endpoint} is too old for design advise; upgrade it.")
         self._cursors.advance(page)
         return page
 

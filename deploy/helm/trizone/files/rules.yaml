@@ -2,11 +2,10 @@
 groups:
   - name: trizone-recorded
     rules:
-      # The region of each process. Routers of version 0.1.0 do not export theirs and get none.
+      # The region of each process.
       - record: instance:trizone:info
         expr: >-
           topk by (instance) (1, group by (instance, region) ({__name__=~"trizone_(router|storagenode|autoadmin)_info"}))
-          or on (instance) group by (instance) ({__name__=~"trizone_router_(catalog_version|requests_total)"})
       # Only the leader of auto-admin is sure to have the current catalog and the reports of the nodes.
       - record: instance:trizone_autoadmin_leader:info
         expr: instance:trizone:info and on (instance) trizone_autoadmin_leads == 1
@@ -176,7 +175,7 @@ groups:
   - name: trizone-replicas
     rules:
       # While auto-admin has no leader, the nodes that Prometheus reaches stand in for the nodes that report.
-      # The count is for nodes that only other nodes hear, and for auto-admins before 0.5.0, which name no nodes.
+      # The count is for nodes that only other nodes hear.
       - alert: TrizoneNodeMissing
         expr: >-
           (node:trizone:heard or node:trizone:up) == 0 or on (region)

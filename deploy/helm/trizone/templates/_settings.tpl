@@ -73,7 +73,6 @@ https_key: /certs/https-key.pem
   value: {{ include "trizone.settingText" $value | quote }}
 {{- end }}
 {{- if .account }}
-{{- /* A variable and no argument, so that the image of 0.6.0 can run the hooks too. */}}
 - name: CHART_OWNER
   value: {{ include "trizone.owner" .root | quote }}
 {{- end }}

@@ -12,7 +12,7 @@ from botocore.exceptions import ClientError
 
 from trizone import Cluster
 from trizone.__main__ import main
-from trizone.cluster.monitoring import request_feed, usage_feed
+from trizone.cluster.monitoring import request_feed
 from trizone.data_tools.design.advice.advice import Advice
 from trizone.data_tools.design.advice.observation import Observation
 from trizone.data_tools.design.costs import Prices
@@ -267,13 +267,6 @@ def test_only_admins_may_watch_and_the_plain_feed_measures_nothing():
         with closing(cluster.client()) as client, pytest.raises(ClientError):
             client.scan(TableName="missing")
         assert UsageWatcher(cluster._router_client(), is_shared=False).first.next == 0
-
-
-def test_an_older_router_is_named(cluster, monkeypatch, capsys):
-    plain = request_feed.FeedPage("a", 0, 0, False, [])  # as release 288832b answers
-    monkeypatch.setattr(usage_feed.UsageFeed, "poll", lambda *_: plain)
-    assert main(["design", "advise", "--seconds", "1", "--endpoint", cluster.endpoint]) == 1
-    assert "is too old for design advise" in capsys.readouterr().err
 
 
 def test_watching_ends_with_ctrl_c_and_prices_apply(cluster, client, tmp_path):

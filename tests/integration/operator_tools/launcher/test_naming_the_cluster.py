@@ -197,15 +197,17 @@ def test_the_route_takes_only_valid_commands_of_programs(name, body, headers, st
     connection.close()
 
 
-def test_an_older_router_is_named_as_such(trizone):
-    class Older(http.server.BaseHTTPRequestHandler):
+def test_a_server_without_the_route_is_named_as_no_router(trizone):
+    class Other(http.server.BaseHTTPRequestHandler):
         def do_PUT(self):
             self.rfile.read(int(self.headers["content-length"]))
             self.send_error(404)
 
-    with http.server.HTTPServer(("127.0.0.1", 0), Older) as server:
+    with http.server.HTTPServer(("127.0.0.1", 0), Other) as server:
         threading.Thread(target=server.handle_request, daemon=True).start()
-        assert "too old" in trizone("throttling", "--endpoint", f"http://127.0.0.1:{server.server_port}", code=1)
+        assert "not a Trizone router" in trizone(
+            "throttling", "--endpoint", f"http://127.0.0.1:{server.server_port}", code=1
+        )
 
 
 def test_errors_have_types(cluster, tmp_path):

@@ -4,14 +4,12 @@ import json
 import os
 import re
 import signal
-import subprocess
 from contextlib import closing
 
 import pytest
 
 from tests.integration.console.samples import key, new_table
-from tests.support.launching import called, pids_of, running, version_at
-from tests.support.waiting import eventually
+from tests.support.launching import called, pids_of, running
 from trizone.dynamo.errors import ApiError
 from trizone.toolkit.client import connect, kept_records
 from trizone.toolkit.client.router_client import RouterClient
@@ -110,24 +108,3 @@ def test_requests_that_fail_with_two_zones_down_are_explained(cluster):
         explained = called("requests", "--id", record["request_id"], f"--data={data}").stdout
         assert re.search(r"user cleanup-job.*time: .*partition \d+ on us-east-1c-1", explained, re.DOTALL)
     assert len(logged(data, "audit", "AddFault", "kill", "cleanup-job")) == 2
-
-
-@pytest.mark.slow
-def test_an_older_router_on_the_shared_port_is_named(tmp_path):
-    data, older = tmp_path / "data", version_at("9000b285", tmp_path / "older")
-    with running("--data", str(data), "--port=0", "--routers=1", "--set=feature_level_max=33") as up:
-        endpoint, client = up.endpoint(), connect(data)
-        fail_once(client.router, "GetItem", TableName="absent", Key=key("a"))
-        settings = connect(data).router_settings
-        known = {name: getattr(settings, name) for name in ("cluster_id", "join_token", "auto_admins")}
-        known |= {"name": "old", "listen": parse_endpoint(endpoint).address, "metrics_listen": "127.0.0.1:0"}
-        (config := tmp_path / "old.toml").write_text("".join(f"{a} = {json.dumps(b)}\n" for a, b in known.items()))
-        with subprocess.Popen([*older, "router", "--config", config]) as old:
-            try:
-                eventually(lambda: len(client.status().own_addresses) == 2, timeout=90)
-                for target in [f"--data={data}", *[f"--endpoint={endpoint}"] * 5]:
-                    records, problems = kept("--recent", target)
-                    assert len(records) == 1
-                    assert re.fullmatch(r"Router old at \S+ \(pid \d+\) did not answer\. .* too old .*\n", problems)
-            finally:
-                old.terminate()

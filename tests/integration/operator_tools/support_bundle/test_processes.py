@@ -12,7 +12,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.integration.operator_tools.support_bundle.bundles import collected
-from tests.support.launching import Up, called, finished, is_alive, pids_of, running, trizone_command, version_at
+from tests.support.launching import called, finished, is_alive, pids_of, running, trizone_command
 from tests.support.waiting import eventually
 from trizone.cluster.features import SUPPORTED_LEVEL
 from trizone.cluster.process_report import VERSION
@@ -244,17 +244,3 @@ def test_each_region_has_its_folder_with_its_replicator(tmp_path):
     for region in ("us-east-1", "eu-west-1"):
         settings = bundle.json(f"{region}/replicator/settings.json")
         assert (settings["region"], settings["regions_token"]) == (region, "(hidden)")
-
-
-@pytest.mark.slow
-def test_an_older_release_gives_its_status_metrics_and_levels(tmp_path):
-    data = tmp_path / "data"
-    up = Up("--port", "0", "--data", str(data), command=(*version_at("9000b285", tmp_path / "old"), "up"))
-    try:
-        up.endpoint()
-        bundle = collected(tmp_path, "--data", str(data))
-    finally:
-        up.stop()
-    assert {(each["version"], each["supported_feature_level"]) for each in bundle.processes.values()} == {(None, 33)}
-    assert {part for _, part in bundle.missing} == {"version", "requests", "audit"}
-    assert bundle.summary["feature_levels"] == {"us-east-1": 33}

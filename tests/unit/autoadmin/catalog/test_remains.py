@@ -1,14 +1,11 @@
 """When a deleted table is kept for its streams, and for how long."""
 
-from dataclasses import replace
-
 import msgspec
 import pytest
 
 from tests.support.samples.autoadmin import create, nodes, sample_catalog, sample_table
 from trizone.autoadmin.catalog.changes import with_active_tables, with_changed_table, without_table
 from trizone.autoadmin.catalog.remains import with_remains, without_expired_streams, without_streams
-from trizone.cluster.features import Feature
 from trizone.cluster.settings import AutoAdminSettings
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import TableStream
@@ -35,12 +32,6 @@ def kept(catalog):
 def test_a_setting_limits_the_deleted_tables():
     assert kept(deleted(deleted(deleted()))) == [2, 3]
     assert kept(deleted(settings=msgspec.structs.replace(SETTINGS, deleted_tables_kept=0))) == []
-
-
-def test_nothing_is_kept_until_every_process_can_read_it():
-    catalog = sample_catalog(nodes())
-    older = replace(catalog.topology, feature_level=Feature.DELETED_TABLES - 1)
-    assert kept(deleted(replace(catalog, topology=older))) == []
 
 
 def test_nothing_is_kept_of_an_expired_stream():

@@ -142,21 +142,6 @@ def test_a_transaction_that_breaks_off_leaves_nothing(tmp_path: Path, monkeypatc
     store.close()
 
 
-def test_the_state_of_an_auto_admin_without_members_is_read(tmp_path: Path) -> None:
-    store = LmdbState(str(tmp_path))
-    *_, (_, catalog) = _made()
-    store.write(
-        StateWrite(_at(1, base=1, epoch=1), changes=(CatalogChange(catalog.topology.full(), catalog.counters),))
-    )
-    store.close()
-    _make_old(tmp_path)
-    store = LmdbState(str(tmp_path))
-    stored = store.load()
-    store.close()
-    assert stored.member is None
-    _same(stored.catalog, catalog)
-
-
 def _make_old(folder: Path) -> None:
     """Leave what format 1 had: the catalog's records."""
     with lmdb.open(str(folder / "state"), lib_version=1) as environment, environment.begin(write=True) as transaction:

@@ -22,7 +22,6 @@ from trizone.autoadmin.plans.health import SUCCESSOR_SILENCE_S
 from trizone.autoadmin.plans.performing import perform
 from trizone.autoadmin.plans.view import DEAF_SECONDS, SILENT_SECONDS
 from trizone.cluster.catalog.topology import DropOrder, MembershipChange, NodePlace, Partition
-from trizone.cluster.features import Feature
 from trizone.cluster.wire import common_pb2, node_pb2
 
 
@@ -298,9 +297,8 @@ def test_a_partition_with_one_replica_regains_the_others_one_at_a_time() -> None
         scene.report(rest, second)
     scene.vote(1, 1001, [alone.replica])
     scene.report(rest, LOST)
-    assert not scene.members_steps(LOST), "a recovery comes first, unless the cluster's level has none"
-    older = replace(scene.catalog.topology, required_level=Feature.RECOVERIES - 1)
-    scene.catalog = replace(scene.catalog, topology=older)
+    assert not scene.members_steps(LOST), "a recovery comes first"
+    scene.put(replace(scene.partition(), membership_version=1000))  # as the recovery records it
     (step,) = scene.members_steps(LOST)
     assert step == ChangeLeaving(1, tuple(place.replica for place in dead))
     scene.perform(step)

@@ -12,7 +12,6 @@ from trizone.autoadmin.plans.situation import Situation
 from trizone.autoadmin.plans.summary import summary
 from trizone.autoadmin.plans.view import View
 from trizone.cluster.catalog.topology import MembershipChange, PartitionState
-from trizone.cluster.features import Feature
 from trizone.cluster.key_range import Split
 
 SOON = RULES.log_replica_after
@@ -54,9 +53,7 @@ def test_a_log_replica_joins_in_the_zone_of_a_silent_node(index):
     assert scene.members_steps(now) == [], "another node still hears it"
 
 
-@pytest.mark.parametrize(
-    "case", ["one spare", "zone down", "spares just started", "spare full", "older level", "splitting", "sealed"]
-)
+@pytest.mark.parametrize("case", ["one spare", "zone down", "spares just started", "spare full", "splitting", "sealed"])
 def test_no_log_replica_joins_unless_the_zone_the_cluster_and_the_partition_are_ready(case):
     scene = running(2 if case == "one spare" else 3)
     now = scene.silence([1, 2, 3] if case in ("zone down", "spares just started") else [1], LAST_REPORT, SOON)
@@ -64,9 +61,6 @@ def test_no_log_replica_joins_unless_the_zone_the_cluster_and_the_partition_are_
         scene.report([2, 3], now)
     elif case == "spare full":
         scene.view.nodes[2].report.short_of_space = True
-    elif case == "older level":
-        topology = replace(scene.catalog.topology, feature_level=Feature.EARLY_LOG_REPLICAS - 1)
-        scene.catalog = replace(scene.catalog, topology=topology)
     elif case == "splitting":
         scene.put(replace(scene.partition(), split=Split(b"", 50, 51)))
     elif case == "sealed":

@@ -1,7 +1,5 @@
 """When auto-admin orders splits, and how it records them. The nodes are reports written by the tests."""
 
-from dataclasses import replace
-
 import msgspec
 import pytest
 
@@ -133,11 +131,8 @@ def test_a_blocked_split_says_why_and_fails_but_a_late_seal_still_counts():
     assert JOBS.get(plane.topology.records, "j1").state == "COMPLETED"
 
 
-def test_a_request_is_idempotent_and_needs_the_feature_level():
+def test_a_request_is_idempotent():
     plane, request = Plane(), admin_pb2.SplitRequest(job="j", table=1)
-    old = replace(plane.catalog, topology=replace(plane.topology, feature_level=0))
-    with pytest.raises(ApiError, match="upgraded"):
-        with_requested_split(old, plane.view(), request, 0)
     plane.apply(with_requested_split(plane.catalog, plane.view(), request, 0))
     assert with_requested_split(plane.catalog, plane.view(), request, 0) is None
     with pytest.raises(ApiError, match="already splitting"):

@@ -1,7 +1,6 @@
 """The executor over scripted nodes: batching, routing, every refusal, silence, deadlines, bounds."""
 
 import asyncio
-import dataclasses
 
 import pytest
 
@@ -19,7 +18,6 @@ from tests.support.fakes.router import (
     written,
 )
 from tests.unit.cluster.requests.executors import PARTITIONS, TABLE, Make
-from trizone.cluster.features import Feature
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.router.core.plan import Call, StalePlanError
@@ -479,7 +477,6 @@ async def test_close_ends_what_is_under_way(make: Make) -> None:
 
 async def test_one_answer_to_puts_that_travelled_together_ends_all_of_them(make: Make) -> None:
     world = make(n1=silent)
-    world.catalog.topology = dataclasses.replace(world.catalog.topology, feature_level=Feature.MULTI_WRITES)
     calls = [Call(TABLE, ZERO, storage_pb2.Put(key=name, item=b"{}", size=5), 1) for name in (b"a", b"b")]
     for call in calls:
         world.executor.submit(call, world.results.append)

@@ -7,18 +7,14 @@ import pytest
 
 from tests.support.fakes.router import MIDDLE, ONES, ZERO, partition, requests_in, table
 from tests.support.samples.partition import INDEXED
-from trizone.cluster.features import SUPPORTED_LEVEL, Feature
-from trizone.cluster.requests import messages
 from trizone.cluster.requests.call import Call
 from trizone.cluster.requests.groups import GROUP_WRITES_MAX, replies_to_group
-from trizone.cluster.requests.messages import Message
-from trizone.cluster.requests.older_writes import requests_of
+from trizone.cluster.requests.messages import Message, message_of
 from trizone.cluster.requests.pending import PendingRequest
-from trizone.cluster.requests.writes import GROUP_BYTES_MAX, PlainPut, atomic_writes
+from trizone.cluster.requests.writes import GROUP_BYTES_MAX, PlainPut
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.table import Table
 from trizone.storagenode.space.admission import grows_data
-from trizone.storagenode.state.writes.calls import calls_of
 
 LOW, HIGH = partition(1, ZERO, MIDDLE), partition(2, MIDDLE, ONES)
 TABLE = table()
@@ -54,12 +50,8 @@ def finish(name, *, commit=True):
     return storage_pb2.Finish(keys=[name.encode()], attempt=name.encode(), commit=commit)
 
 
-def message_of(cluster, requests, first_id, now, level=SUPPORTED_LEVEL):
-    return messages.message_of(cluster, requests, first_id, now, lambda feature: feature <= level)
-
-
-def kinds(operations, level=SUPPORTED_LEVEL, of=TABLE):
-    batch = parsed(message_of("c", [pending(each, of=of) for each in operations], 1, 0.0, level))
+def kinds(operations, of=TABLE):
+    batch = parsed(message_of("c", [pending(each, of=of) for each in operations], 1, 0.0))
     return [(each.WhichOneof("operation"), each.count) for each in batch.requests]
 
 
@@ -106,11 +98,6 @@ def test_all_writes_travel_in_groups_and_deletes_in_their_own(of):
     assert not grows_data(deletes, of)
 
 
-def test_below_their_feature_level_deletes_and_returned_items_travel_alone():
-    sent = kinds([put("plain"), update("u"), *DELETES, *RETURNING], Feature.PARTIAL_REPLIES - 1, of=INDEXED)
-    assert [count for _, count in sent] == [0] * 6 + [2]
-
-
 def test_a_group_is_brief_only_if_all_its_calls_are():
     for briefs in product([False, True], repeat=2):
         requests = [pending(put("a")), pending(put("b"))]
@@ -154,10 +141,9 @@ def test_each_write_of_a_group_gets_its_own_result_or_the_refusal_of_all() -> No
     assert [each.refusal.epoch for each in replies_to_group(refused)] == [4, 4]
 
 
-def test_prepares_and_commits_form_groups_from_their_feature_level_on():
+def test_prepares_and_commits_form_groups():
     steps = [prepare("a"), finish("a"), prepare("b", "c"), finish("b")]
     assert kinds(steps) == [("prepares", 2), ("commits", 2)]
-    assert kinds(steps, Feature.TRANSACTION_GROUPS - 1) == [("prepare", 0), ("finish", 0)] * 2
 
 
 def test_with_indexes_prepares_form_a_group_only_if_sizes_suffice():
@@ -179,33 +165,3 @@ def test_each_prepare_of_a_group_gets_the_sizes_of_its_actions():
     reply = storage_pb2.Reply(count=2, transact={"old_sizes": [0, 2, 3], "new_sizes": [4, 5, 0], "counts": [2, 1]})
     sizes = [(each.transact.old_sizes, each.transact.new_sizes) for each in replies_to_group(reply)]
     assert sizes == [([0, 2], [4, 5]), ([3], [0])]
-
-
-def test_below_the_feature_level_only_older_messages_are_sent() -> None:
-    batch = storage_pb2.Writes(keys=[b"c", b"d"], items=[b"{}", b""], sizes=[1, 0])
-    transaction = atomic_writes([storage_pb2.Action(put=put("e"))], b"t" * 16, b"p" * 16)
-    requests = list(map(pending, [put("a"), put("b"), batch, transaction]))
-    sent = parsed(message_of("c", requests, 1, 0.0, Feature.MULTI_WRITES - 1)).requests
-    assert [each.WhichOneof("operation") for each in sent] == ["put", "put", "batch", "transact"]
-    assert calls_of(sent[2], slice(1)) == calls_of(storage_pb2.Request(operation_id=7, writes=batch), slice(1))
-    assert sent[3].transact == storage_pb2.Transact(
-        actions=transaction.actions, transaction=b"t" * 16, payload=b"p" * 16
-    )
-
-
-def test_an_older_routers_group_becomes_single_requests() -> None:
-    common = {"partition": 1, "table": 2, "epoch": 3, "schema_version": 4}
-    group = storage_pb2.WriteGroup(
-        first_id=5,
-        operation_ids=[8, 9],
-        request_ids=["A", "B"],
-        keys=[b"a"],
-        items=[b"{}"],
-        sizes=[1],
-        updates=[update("b")],
-        **common,
-    )
-    assert requests_of(group) == [
-        storage_pb2.Request(id=5, operation_id=8, request_id="A", put=put("a"), **common),
-        storage_pb2.Request(id=6, operation_id=9, request_id="B", update=update("b"), **common),
-    ]

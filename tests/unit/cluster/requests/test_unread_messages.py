@@ -4,15 +4,13 @@ import pytest
 
 from tests.support.fakes.router import ZERO, settle
 from tests.unit.cluster.requests.executors import TABLE
-from trizone.cluster.features import Feature
 from trizone.cluster.requests.call import Call
 from trizone.cluster.runtime.cpu import CpuUse
 from trizone.cluster.wire import storage_pb2
 
 
-async def node_after_twenty_gets(make, level):
+async def node_after_twenty_gets(make):
     world = make({"cpu": CpuUse}, n1=lambda _: None)
-    world.executor._lanes._enabled = lambda feature: feature <= level
     for _ in range(20):
         world.executor.submit(Call(TABLE, ZERO, storage_pb2.Get(key=ZERO, consistent=True)), world.results.append)
         await settle()
@@ -21,7 +19,7 @@ async def node_after_twenty_gets(make, level):
 
 @pytest.mark.parametrize("sign", ["pong", "reply"])
 async def test_requests_gather_until_the_node_shows_that_it_has_read_on(make, sign):
-    node = await node_after_twenty_gets(make, Feature.GET_GROUPS)
+    node = await node_after_twenty_gets(make)
     assert [batch.ping for batch in node.batches] == 4 * [False] + [True]
     if sign == "pong":  # as when the first requests are long polls
         await node.stream.send(storage_pb2.ReplyBatch(pong=True).SerializeToString())
@@ -43,8 +41,3 @@ async def test_large_requests_that_lack_their_own_lane_go_on_after_the_pong(make
     await node.stream.send(storage_pb2.ReplyBatch(pong=True).SerializeToString())
     await settle()
     assert len(node.requests) == 10
-
-
-async def test_no_request_waits_for_a_node_that_may_not_know_pings(make):
-    node = await node_after_twenty_gets(make, Feature.GET_GROUPS - 1)
-    assert len(node.batches) == 20

@@ -4,7 +4,6 @@ import pytest
 from msgspec.structs import replace
 
 from trizone.cluster.archive.records import restored_table
-from trizone.cluster.features import Feature
 from trizone.dynamo.definition.field_rules import INDEX_RULES, TABLE_RULES, Scope, defaults_in, differ_in
 from trizone.dynamo.table import Index, KeySchema, ReplicaSettings, Table, Throughput
 
@@ -22,8 +21,7 @@ def test_a_cluster_restore_keeps_all_that_a_table_restore_keeps():
     assert all(Scope.CLUSTER_RESTORE in rule.scopes for rule in rules if Scope.TABLE_RESTORE in rule.scopes)
 
 
-def test_rules_name_only_features_and_replica_settings_that_exist():
-    assert {rule.feature for rule in TABLE_RULES.values() if rule.feature} <= set(Feature.__members__)
+def test_rules_name_only_replica_settings_that_exist():
     assert set(defaults_in(Scope.REPLICA_SETTING)) <= set(ReplicaSettings.__struct_fields__)
 
 

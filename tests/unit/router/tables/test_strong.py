@@ -8,7 +8,6 @@ from trizone.api.arns import Arns
 from trizone.api.tables.table_description import describe
 from trizone.cluster.archive.records import recorded_table, restored_table
 from trizone.cluster.catalog.topology import Topology
-from trizone.cluster.features import Feature
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.journals import in_state, without_journal
 from trizone.router.apis.dynamodb import create_table, update_table, update_time_to_live
@@ -19,8 +18,8 @@ HERE, SECOND, THIRD, FOURTH = REGIONS = ("us-east-1", "us-east-2", "us-west-2", 
 STRONG = {"MultiRegionConsistency": "STRONG"}
 
 
-def context_at(level=Feature.STRONG_REGIONS):
-    catalog = OfflineCatalog(Topology(feature_level=level), REGIONS)
+def strong_context():
+    catalog = OfflineCatalog(Topology(), REGIONS)
     return request_context(catalog=catalog, settings=router_settings(replicators=("replicator:1",)))
 
 
@@ -29,10 +28,10 @@ def regions(action, *replicas, witness=None):
     return {name: [{action: {"RegionName": each}} for each in named] for name, named in lists.items() if named}
 
 
-def updated(table, body, level=Feature.STRONG_REGIONS):
+def updated(table, body):
     check_strong_request(body, HERE)
     update_table.check_request(body)
-    return update_table.changed_table(table, body, context_at(level))
+    return update_table.changed_table(table, body, strong_context())
 
 
 def shown(table):
@@ -48,7 +47,7 @@ REQUEST = {
     "AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}],
     "BillingMode": "PAY_PER_REQUEST",
 }
-PLAIN = replace(create_table.table_of(REQUEST, context_at()), status="ACTIVE")
+PLAIN = replace(create_table.table_of(REQUEST, strong_context()), status="ACTIVE")
 FOUND, DISSOLVE = STRONG | regions("Create", SECOND, witness=THIRD), regions("Delete", SECOND, witness=THIRD)
 NEW = updated(PLAIN, FOUND)
 TABLES = {
@@ -98,11 +97,6 @@ def test_a_refused_update(table, body, expected):
     with pytest.raises(ApiError) as raised:
         updated(TABLES[table], body)
     assert expected in str(raised.value)
-
-
-def test_an_unfinished_upgrade_is_refused_without_a_retry():
-    with pytest.raises(ApiError, match=r"ValidationException: .* every region: finish the upgrade"):
-        updated(PLAIN, FOUND, Feature.STACKS)
 
 
 def test_other_operations_cannot_break_the_rules():

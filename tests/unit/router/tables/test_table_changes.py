@@ -1,17 +1,11 @@
-"""Changes of a table at awkward moments: during an upgrade, beside a new index, and after earlier changes."""
+"""Changes of a table at awkward moments: after an upgrade, beside a new index, and after earlier changes."""
 
 import msgspec
-import pytest
 
 from tests.support.fakes.router_tables import ARN, NOW, POLICY, Catalog, ask, error, on_demand
 from trizone.api.tables.attachments import stream_label
-from trizone.dynamo.errors import ApiError
 
 TABLE = {"ResourceArn": f"{ARN}abc"}
-
-
-class HalfUpgraded(Catalog):
-    feature_level = 0
 
 
 class ElectingLeaders(Catalog):
@@ -26,17 +20,9 @@ async def test_a_change_waits_for_the_leaders_of_a_new_index():
     assert (catalog.named("abc").status, catalog.named("abc").deletion_protection) == ("ACTIVE", True)
 
 
-async def test_a_setting_that_older_processes_would_drop_is_refused_for_now():
-    body = {"TableName": "abc", "PointInTimeRecoverySpecification": {"PointInTimeRecoveryEnabled": True}}
-    with pytest.raises(ApiError, match=r"ServiceUnavailable.*finish the upgrade"):
-        await ask("UpdateContinuousBackups", body, HalfUpgraded(on_demand()))
-
-
 async def test_revisions_survive_the_upgrade_and_grow_while_the_clock_stands():
-    old = HalfUpgraded(on_demand())
-    revision = (await ask("PutResourcePolicy", {**TABLE, "Policy": POLICY}, old))["RevisionId"]
-    assert old.named("abc").policy_revision == 0
-    catalog = Catalog(*old.tables)
+    catalog = Catalog(on_demand(resource_policy=POLICY))  # as release 0.1.0 stored it, without a revision
+    revision = (await ask("GetResourcePolicy", TABLE, catalog))["RevisionId"]
     for policy in (POLICY.replace("Allow", "Deny"), POLICY):
         put = await ask("PutResourcePolicy", {**TABLE, "Policy": policy, "ExpectedRevisionId": revision}, catalog)
         assert int(put["RevisionId"]) > int(revision)

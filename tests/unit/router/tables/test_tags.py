@@ -18,7 +18,6 @@ from tests.support.fakes.router_tables import (
     on_demand,
     policy_with,
 )
-from trizone.cluster.features import Feature
 from trizone.dynamo.access.policy import POLICY_SIZE_MAX
 from trizone.dynamo.errors import ApiError
 
@@ -225,21 +224,15 @@ async def test_a_policy_is_the_same_however_it_is_written(written: str) -> None:
         {"AWS": "arn:aws:iam::000000000000:user/app", "Service": ["glue.amazonaws.com", "redshift.amazonaws.com"]},
     ],
 )
-async def test_roles_and_services_are_stored_once_every_router_can_read_them(principal: dict[str, Any]) -> None:
-    class Upgrading(Catalog):
-        feature_level = Feature.ROLE_PRINCIPALS - 1
-
+async def test_roles_and_services_are_stored(principal: dict[str, Any]) -> None:
     policy = policy_with({**READ, "Principal": principal})
-    catalog, upgrading = Catalog(on_demand()), Upgrading(on_demand())
+    catalog = Catalog(on_demand())
     for operation, body in (
         ("PutResourcePolicy", {"ResourceArn": TABLE_ARN, "Policy": policy}),
         ("CreateTable", new(TableName="other", ResourcePolicy=policy)),
     ):
         await ask(operation, body, catalog)
-        with pytest.raises(ApiError, match="finish the upgrade"):
-            await ask(operation, body, upgrading)
     assert [table.resource_policy for table in catalog.tables] == [policy, policy]
-    assert [table.resource_policy for table in upgrading.tables] == [""]
 
 
 @pytest.mark.parametrize(

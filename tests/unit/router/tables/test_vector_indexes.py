@@ -10,7 +10,6 @@ from tests.support.fakes.router_tables import ALL, INVALID, UNITS, Catalog, ask,
 from trizone.api.tables.index_updates import check_table_deletable
 from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.cluster.catalog.topology import Topology
-from trizone.cluster.features import Feature
 from trizone.dynamo.definition.members import definition_of, index_of
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import KeyRefusal, Table
@@ -227,17 +226,6 @@ async def test_an_index_can_be_deleted_once_its_backfill_has_begun() -> None:
     refused = await refusal("UpdateTable", deleting("near"), creating(MIXED, "near", backfilling=False))
     assert refused.startswith(f"{IN_USE}Index creation is in resource allocation phase.")
     assert not (await changed(creating(MIXED, "near", backfilling=True), deleting("near"))).vector_indexes
-
-
-async def test_no_index_is_made_during_an_upgrade(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Catalog, "feature_level", Feature.VECTOR_INDEXES - 1)
-    source = {"InputFormat": "ION", "S3BucketSource": {"S3Bucket": "bucket"}}
-    for refused in (
-        await refusal("CreateTable", request(vector())),
-        await refusal("UpdateTable", adding(vector()), made(new())),
-        await refusal("ImportTable", source | {"TableCreationParameters": request(vector())}),
-    ):
-        assert "finish the upgrade" in refused
 
 
 def restored(**overrides: Any) -> Table:

@@ -13,7 +13,6 @@ from tests.support.builders.writes import HostedLeader
 from tests.support.fakes.router import ManualClock
 from tests.support.samples.partition import NOW_MS, Leader, item, key
 from tests.support.samples.regional import EAST, WEST, append, global_table, row, take, tombstones
-from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.net.transport import Stream
 from trizone.cluster.runtime.clock import Trust
 from trizone.cluster.wire import common_pb2, storage_pb2
@@ -295,15 +294,14 @@ async def test_only_a_known_time_settles_or_is_told_to_other_regions(world: Worl
     assert changes.read_ms == (NOW_MS + 50_000 if is_known else 0)
 
 
-@pytest.mark.parametrize("is_upgraded", [False, True])
 @pytest.mark.parametrize("trust", Trust)
-async def test_only_an_agreed_time_rewinds_after_the_upgrade(world: World, trust: Trust, is_upgraded: bool) -> None:
+async def test_only_an_agreed_time_rewinds(world: World, trust: Trust) -> None:
     world.write()
     before = world.leader.partition.applied.stamp
-    with patch.object(world.clock, "trust", lambda: trust), patch.object(Topology, "enabled", lambda *_: is_upgraded):
+    with patch.object(world.clock, "trust", lambda: trust):
         world.node.upkeep.rewinding.check(world.hosted, NOW_MS - 100_000)
     world.leader.apply()
-    assert (world.leader.partition.applied.stamp < before) == (is_upgraded and trust is Trust.AGREED)
+    assert (world.leader.partition.applied.stamp < before) == (trust is Trust.AGREED)
 
 
 async def test_tombstones_go_up_to_a_stamp(world: World) -> None:

@@ -505,13 +505,13 @@ def test_the_log_works_on_a_real_file_system(tmp_path: Path) -> None:
     again.close()
 
 
-def test_memberships_of_before_and_of_now_come_back() -> None:
-    """The older record stands for what the partition began with; entries hold the rest, and take it with them."""
+def test_memberships_come_back() -> None:
+    """The record stands for what the partition began with; entries hold the rest, and take it with them."""
     index = LogIndex()
     entries = [Entry(1, 1, b"a"), Entry(1, 2, b"second", MEMBERSHIP_ENTRY), Entry(1, 3, b"third", MEMBERSHIP_ENTRY)]
     body = (
         frame_record(records.PARTITION_OPENED, P, REPLICA, 0)
-        + frame_record(records.MEMBERSHIP, P, REPLICA, 1, b"first")
+        + frame_record(records.MEMBERSHIP_AT, P, REPLICA, 0, b"first")
         + frame_entries(P, entries)
         + frame_entries(P, [Entry(2, 3, b"b")])
     )

@@ -9,7 +9,6 @@ import pytest
 from tests.support.builders.node import PARTITION, LoneNode, SilentTransport, replica_id
 from tests.support.fakes.router import CLUSTER, ManualClock, settle
 from tests.support.simulated.virtual_time import in_virtual_time
-from trizone.cluster.features import Feature
 from trizone.cluster.wire import replication_pb2
 from trizone.replication.messages import Append, Entry, VoteRequest
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -246,16 +245,11 @@ async def test_a_stall_of_this_node_is_no_reason_to_reconnect() -> None:
     assert pipe.closed.is_set()
 
 
-@pytest.mark.parametrize(
-    ("size", "allowed", "passes"), [(BATCH_BYTES, True, True), (BATCH_BYTES, False, False), (9, True, False)]
-)
+@pytest.mark.parametrize(("size", "passes"), [(BATCH_BYTES, True), (9, False)])
 @in_virtual_time
-async def test_a_beat_passes_a_large_batch_once_the_feature_level_allows(
-    size: int, allowed: bool, passes: bool
-) -> None:
+async def test_a_beat_passes_a_large_batch(size: int, passes: bool) -> None:
     node, link, live = await linked()
     leader_with_news(node, size=size)
-    node.learn(feature_level=Feature.CONTROL_LANE if allowed else Feature.CONTROL_LANE - 1)
     await live.next_appends()
     link.beat()
     await live.sent.get()  # the control lane opens only now

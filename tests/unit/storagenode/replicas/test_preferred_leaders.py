@@ -76,7 +76,9 @@ async def test_a_partition_is_looked_at_with_every_beat_only_while_a_peer_is_in_
 async def test_one_unfollowed_partition_is_checked_without_the_others() -> None:
     host = Host(10)
     beats = host.node.peers.leads[2]
-    beats.answered(BeatReply(beats.beat(host.clock.now).sequence, (1).to_bytes(8, "little")), host.clock.now)
+    beats.answered(
+        BeatReply(beats.beat(host.clock.now).sequence, (1).to_bytes(8, "little"), beats.timing.lease), host.clock.now
+    )
     host.look()
     assert host.looks == 10 + BEATS_PER_SCAN - 1
 

@@ -18,8 +18,8 @@ def requests_with(key):
     actions = [{"put": both[0]}, {"check": both[1]}]
     return [
         *(Request(**{kind: {"key": key}}) for kind in ("get", "put", "update", "delete")),
-        *(Request(**{kind: {"keys": [OWN, key]}}) for kind in ("writes", "batch", "finish")),
-        *(Request(**{kind: {"actions": actions}}) for kind in ("transact", "prepare")),
+        *(Request(**{kind: {"keys": [OWN, key]}}) for kind in ("writes", "finish")),
+        Request(prepare={"actions": actions}),
         *(Request(**{kind: {"rows": both}}) for kind in ("index_write", "regional_write")),
         Request(transact_get={"gets": both}),
         Request(query={"start": min(OWN, key), "end": max(OWN, key) + b"\0"}),

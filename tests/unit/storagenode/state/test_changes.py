@@ -148,7 +148,7 @@ def test_changes_of_one_entry_are_told_apart() -> None:
     actions = [
         storage_pb2.Action(put=storage_pb2.Put(key=key("a", n), item=b'{"pk":{"S":"a"}}', size=3)) for n in range(3)
     ]
-    leader.decide(storage_pb2.Request(operation_id=99, transact=storage_pb2.Transact(actions=actions)))
+    leader.decide(storage_pb2.Request(operation_id=99, writes=storage_pb2.Writes(atomic=True, actions=actions)))
     leader.apply()
     places = [(position, number, row.key) for position, number, row in changes(leader.store) if isinstance(row, Change)]
     assert places == [(leader.position, n, key("a", n)) for n in range(3)]

@@ -68,8 +68,8 @@ def test_the_expiry_of_a_region_whose_clock_is_ahead_is_refused(east):
     take(east, [row(KEY, dump(SESSION), make_stamp(NOW_MS, 0), WEST, 1)], 1)
     early = row(KEY, None, make_stamp(NOW_MS, 0), WEST, 2)
     early.clock = make_stamp(LATER_MS, 0)
-    assert take(east, [early], 2).type == AHEAD
-    assert take(east, [early], 2, wall_ms=LATER_MS - 30_000).won == 1
+    assert take(east, [early], 2, read_ms=LATER_MS).type == AHEAD
+    assert take(east, [early], 2, wall_ms=LATER_MS - 30_000, read_ms=LATER_MS).won == 1
     assert east.partition.applied.stamp > early.clock, "the tombstone would age from before the expiry"
 
 

@@ -158,11 +158,11 @@ def test_a_write_beats_a_delete_whose_tombstone_has_gone(east: Leader) -> None:
 
 def test_a_change_that_is_too_far_ahead_is_not_taken(east: Leader) -> None:
     ahead = row(KEY, body(), make_stamp(NOW_MS + AHEAD_MS_MAX + 1, 0), WEST, 1)
-    reply = take(east, [ahead], 1)
+    reply = take(east, [ahead], 1, read_ms=NOW_MS + AHEAD_MS_MAX + 1)
     assert isinstance(reply, storage_pb2.Failure)
     assert reply.type == AHEAD
     assert east.get("a", 1) is None
-    reply = take(east, [ahead], 1, wall_ms=NOW_MS + 1)
+    reply = take(east, [ahead], 1, wall_ms=NOW_MS + 1, read_ms=NOW_MS + AHEAD_MS_MAX + 1)
     assert isinstance(reply, storage_pb2.WriteReply), "its time has come"
     assert east.get("a", 1) is not None
 

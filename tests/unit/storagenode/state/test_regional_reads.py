@@ -66,7 +66,9 @@ def test_changes_come_in_slices_that_never_cut_a_position(east: Leader) -> None:
             storage_pb2.Action(put=storage_pb2.Put(key=key("a", n), item=dump(item("a", n)), size=10))
             for n in range(reads.SLICE_ITEMS - 1)
         ]
-        east.decide(storage_pb2.Request(operation_id=east.position, transact=storage_pb2.Transact(actions=actions)))
+        east.decide(
+            storage_pb2.Request(operation_id=east.position, writes=storage_pb2.Writes(atomic=True, actions=actions))
+        )
     east.apply()
     first = reads.rows_for(east.store, TABLES[EAST], number(WEST), read_changes(east.store, 0))
     assert first.more

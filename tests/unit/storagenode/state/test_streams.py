@@ -90,7 +90,8 @@ def test_records_of_one_entry_have_numbers() -> None:
     leader = Leader(table=streamed())
     actions = [storage_pb2.Action(put=put(item("a", n), operation_id=0).put) for n in range(3)]
     request = storage_pb2.Request(
-        operation_id=99, transact=storage_pb2.Transact(actions=actions, transaction=bytes(16), payload=bytes(16))
+        operation_id=99,
+        writes=storage_pb2.Writes(atomic=True, actions=actions, transaction=bytes(16), payload=bytes(16)),
     )
     leader.decide(request)
     leader.apply()

@@ -7,8 +7,7 @@ import pytest
 
 from tests.support.samples.partition import INDEXED, TABLE, Leader, item, key, leader_with_an_item, outline, put, update
 from tests.support.samples.schemas import FOLLOWED
-from tests.support.samples.transactions import add, batch, prepare, transact
-from trizone.cluster.requests.older_writes import older_message
+from tests.support.samples.transactions import add, batch, prepare
 from trizone.cluster.requests.writes import GROUP_BYTES_MAX
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.codec import CorruptItem, encode
@@ -192,15 +191,6 @@ def test_writes_to_an_indexed_table_get_the_replies_of_single_writes() -> None:
     requests = [put(item("a", number, a={"S": "x"}), operation_id=number) for number in (1, 2)]
     results, single = Leader(table=INDEXED).decide(together(*requests)).reply.results, Leader(table=INDEXED)
     assert [each.write for each in results] == [reply_in(single.decide(request)) for request in requests]
-
-
-def test_an_older_message_is_logged_as_an_entry_that_older_followers_read(leader: Leader) -> None:
-    older = older_message(transact(add("a", 1, 1), operation_id=0, token="t").writes)
-    requests = batch(item("b", 1), operation_id=8), storage_pb2.Request(operation_id=9, transact=older)
-    assert [tuple(leader.decide(request).payload[:2]) for request in requests] == [(1, 13)] * 2
-    leader.apply()
-    replay = leader.decide(transact(add("a", 1, 1), operation_id=10, token="t"))
-    assert replay.reply.earlier == storage_pb2.TransactReply.SAME
 
 
 def test_a_group_entry_of_the_first_release_is_applied_and_answers_retries(leader: Leader) -> None:

@@ -44,26 +44,6 @@ OLD = old_ids(3, 50, 0, 7, 0, 8) | old_ids(7, 60, 0) | old_ids(8, 70, 9)
 TODAY = [OperationIdRow(50, (7, 8), (4, 6)), OperationIdRow(70, (9,), (8,))]
 
 
-def test_operation_ids_of_version_1_are_read(tmp_path: Path) -> None:
-    stores = written(tmp_path, {layout.OPERATION_IDS: 1}, OLD)
-    for _ in range(2):
-        store = stores.open(1, 2)
-        assert list(store.operation_ids()) == TODAY
-        assert store.get(b"k") == ITEM
-        store.close()
-
-
-def test_a_copy_of_an_older_version_is_read_too(tmp_path: Path) -> None:
-    written(tmp_path, {layout.OPERATION_IDS: 1}, OLD)
-    (file,) = (tmp_path / "partitions").rglob("data.mdb")
-    restoration = stores_in(tmp_path / "other").restore(1, 5)
-    restoration.decode(file.read_bytes())()
-    store = restoration.open()
-    assert list(store.operation_ids()) == TODAY
-    assert store.get(b"k") == ITEM
-    restoration.discard()
-
-
 @pytest.mark.parametrize("newer", [{layout.ITEM: layout.VERSIONS[layout.ITEM] + 1}, {b"\xee": 1}])
 def test_a_newer_version_is_left_alone(tmp_path: Path, newer: dict[bytes, int]) -> None:
     stores = written(tmp_path, newer, {b"\xee": b"new"})

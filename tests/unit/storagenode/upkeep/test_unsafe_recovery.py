@@ -13,6 +13,8 @@ from trizone.replication.messages import Entry
 from trizone.storagenode.core.identity import start_identity
 from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.replicas.health_file import load_healths
+from trizone.storagenode.state.changes.stream_jumps import RecoveredCommand
+from trizone.storagenode.state.commands.codec import decode
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.store import Applied, WriteBatch
 from trizone.storagenode.upkeep.unsafe_recovery import AHEAD, RecoveryRefused, StoppedNode, Survivor, risk
@@ -64,10 +66,12 @@ def test_a_voter_is_alone_afterwards_far_ahead_of_whatever_was_lost(data: str) -
     after = survivors(data)
     assert {p: s for p, s in after.items() if p != 7} == {p: s for p, s in before.items() if p != 7}
     alone = Membership((11,), THREE.version + AHEAD, (Member(11, node.node),))
-    assert after[7] == Survivor(7, 11, 6 + AHEAD, 3, alone)
+    assert after[7] == Survivor(7, 11, 6 + AHEAD, 4, alone)
     log, found = NodeLog.open(DISK, f"{data}/log", machine_crashed=False, segment_bytes=SEGMENT_BYTES)
     assert found.replicas[7].hard_state == HardState(6 + AHEAD, 11)
-    assert [entry.payload for entry in log.read(7, 1, 1 << 20)] == [b"a", b"b", alone.encode()]
+    *payloads, recovered, membership = (entry.payload for entry in log.read(7, 1, 1 << 20))
+    assert (payloads, membership) == ([b"a", b"b"], alone.encode())
+    assert isinstance(decode(recovered), RecoveredCommand)
     log.close()
 
 
@@ -123,7 +127,7 @@ def test_an_accepted_loss_keeps_every_only_copy_and_has_it_verified_even_if_it_i
         node.lead_alone([(7, 11)], stores)
     assert stores.existing() == [(7, 11), (8, 11)]
     assert any(Path(data).glob(f"forgotten/{99:016x}-*/data.mdb"))
-    assert survivors(data)[7].last_position == 6
+    assert survivors(data)[7].last_position == 7
     assert load_healths(DISK, data)[11].is_worse_than_checkpoint
 
 

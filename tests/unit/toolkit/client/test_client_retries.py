@@ -75,7 +75,6 @@ def corrupted(members, status=200):
         ("UpdateItem", response({"__type": "ReplicatedWriteConflictException"}, 409), 2),
         ("UpdateItem", unavailable(), 2),
         ("UpdateItem", unavailable(Reason.MAY_REPEAT), 1),
-        ("UpdateItem", unavailable(message="As releases word it. A retry may apply it twice."), 1),
         ("PutItem", unavailable(Reason.MAY_REPEAT), 2),
     ],
 )

@@ -12,17 +12,15 @@ from trizone.cli.report import show
 from trizone.cluster.catalog.convert import update_to_wire
 from trizone.cluster.catalog.topology import MembershipChange
 from trizone.cluster.clients.survey import Survey
-from trizone.cluster.features import Feature
 from trizone.toolkit.client.move_status import MoveStatus, describe_moves
 from trizone.toolkit.client.status_model import status_of
 
 FOR_LOAD = AddReplica(1, 4, (2,), MembershipChange.BALANCE, reason="load")
 
 
-def status_after(steps, level=Feature.PLACEMENT_BY_LOAD):
+def status_after(steps):
     """Partition 1 begins with the replicas 1 to 3 on a1, b1 and c1, and a1 leads."""
     scene = Scene(nodes(2), 1)
-    scene.catalog = replace(scene.catalog, topology=replace(scene.catalog.topology, feature_level=level))
     scene.perform(*steps)
     scene.report(range(1, 7), 1.0)
     catalog = update_to_wire(scene.catalog.topology.difference(0, 0)).SerializeToString()
@@ -59,8 +57,3 @@ def test_leaders_with_one_reason_share_a_line_and_hide_no_replica():
     assert replica.startswith("A replica of partition 7 ")
     assert len(list(describe_moves(moves, details=True))) == 1_001
     assert list(describe_moves([moves[-1]] * 11))[10:] == ["trizone status --details lists all 11 moves."]
-
-
-def test_no_rule_is_stored_before_the_upgrade():
-    status = status_after([FOR_LOAD, PreferLeader(1, 3, "count")], Feature.PLACEMENT_BY_LOAD - 1)
-    assert [move.reason for move in status.moves] == ["balance", "preferred"]

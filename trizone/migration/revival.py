@@ -12,7 +12,6 @@ from pathlib import Path
 from trizone.cluster.flush_counts import FlushCounts
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.replication.roll_call import RUN_BITS, Heard
-from trizone.toolkit.terminal.text import command_line
 
 
 def revive(nodes: Iterable[Path], auto_admins: Iterable[Path]) -> list[str]:
@@ -39,17 +38,6 @@ def revive(nodes: Iterable[Path], auto_admins: Iterable[Path]) -> list[str]:
             if own.owner:
                 own.save({peer: _trusted(heard, attested.get(peer, heard)) for peer, heard in own.heard.items()})
     return revived
-
-
-def advice_for_a_copy(data: Path) -> str:
-    """Say what to do if most nodes have stopped, and the directory may be the copy of a running cluster."""
-    recover = command_line("node", "recover", "NODE", "--accept-loss", "--unsafe", "--data", data)
-    return (
-        "Most storage nodes have stopped, for the reasons above. If this directory was copied while its cluster ran, "
-        "their logs are of different moments, and no disk is at fault: do not empty their folders. Stop the original "
-        "and copy it again, since large stores do not survive a copy under writes. Without those, you can instead "
-        f"give up the last writes for each stopped NODE: {recover}"
-    )
 
 
 def _trusted(heard: Heard, attested: Heard) -> Heard:

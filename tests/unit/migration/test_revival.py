@@ -5,7 +5,7 @@ import zlib
 
 from trizone.cluster.flush_counts import FORGOTTEN, FlushCounts
 from trizone.cluster.runtime.local_disk import LocalDisk
-from trizone.operator_tools.launcher.revival import revive
+from trizone.migration.revival import revive
 
 RUN, TWINS_RUN = 1 << 32, 2 << 32
 

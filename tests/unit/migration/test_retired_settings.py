@@ -1,0 +1,48 @@
+"""A retired setting is dropped with a line in the log, wherever it is given."""
+
+import pytest
+
+from trizone import Cluster
+from trizone.cluster.configuration import read_settings, with_values
+from trizone.cluster.settings import AutoAdminSettings, RouterSettings, SettingsError
+from trizone.migration import retired_settings
+from trizone.testing.server.options import ServerOptions
+
+PLAIN = RouterSettings(cluster_id="c")
+
+
+def in_a_file(folder):
+    (path := folder / "router.toml").write_text('cluster_id = "c"\nformer = [1]')
+    assert read_settings(RouterSettings, [str(path)], {}) == PLAIN
+
+
+def in_the_environment(_):
+    assert read_settings(RouterSettings, [], {"TRIZONE_CLUSTER_ID": "c", "TRIZONE_FORMER": "x"}) == PLAIN
+
+
+def with_set(_):
+    assert with_values(PLAIN, {"former": "x"}) == PLAIN
+
+
+@pytest.mark.parametrize(
+    "give",
+    [
+        in_a_file,
+        in_the_environment,
+        with_set,
+        pytest.param(lambda _: Cluster(settings={"former": 1}), id="Cluster"),
+        pytest.param(lambda _: ServerOptions(settings={"former": "1"}), id="test server"),
+    ],
+)
+def test_it_is_logged_once_and_stops_nothing(give, tmp_path, monkeypatch, caplog):
+    monkeypatch.setitem(retired_settings.RETIRED, "former", "it always holds")
+    retired_settings._log_once.cache_clear()
+    give(tmp_path)
+    give(tmp_path)
+    assert caplog.messages == ["the setting former is retired, and is ignored: it always holds"]
+
+
+@pytest.mark.parametrize("level", [0, 54])
+def test_a_limit_below_the_floor_is_refused(level):
+    with pytest.raises(SettingsError, match="feature_level_max is below 55"):
+        with_values(AutoAdminSettings(cluster_id="c", data="d"), {"feature_level_max": str(level)})

@@ -1,0 +1,21 @@
+"""Removes what an older release has left in a storage node's folder, and this version must not trust or keep."""
+
+from collections.abc import Iterable
+
+from trizone.cluster.runtime.disk import Disk
+from trizone.storagenode.storage.checkpoints.record import CheckpointKind
+from trizone.storagenode.storage.store import Stores
+
+
+def forget_checkpoints(stores: Stores) -> None:
+    """Remove the records that a release without checkpoints may have outdated. None of those opens a kept store."""
+    for ids in stores.existing():
+        if stores.checkpoint_kind(*ids) is not CheckpointKind.RELIED_ON:
+            stores.forget_checkpoint(*ids)
+
+
+def remove_half_restored(disk: Disk, store_folders: Iterable[str]) -> None:
+    """Remove the unfinished stores that releases up to 0.4.0 restored beside the one in use."""
+    for folder in store_folders:
+        if disk.exists(restored := f"{folder}/restored.mdb"):
+            disk.remove(restored)
