@@ -6,7 +6,7 @@ for `Need.EXPECTED`, and nothing for `Need.OPTIONAL`.
 """
 
 from collections.abc import Iterator, Mapping
-from contextlib import closing
+from contextlib import aclosing
 from functools import partial
 from typing import Any
 
@@ -42,7 +42,7 @@ async def _key_arn(use: AccessRequest, context: RequestContext) -> str:
     try:
         if not (service := key_service_of(context.settings, context.clock, context.random)):
             return use.resource
-        with closing(service):
+        async with aclosing(service):
             arn = await service.describe("" if use.resource == aws_managed_key(use.resource) else use.resource)
     except KeyRefusedError:
         return use.resource

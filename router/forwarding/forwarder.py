@@ -37,7 +37,7 @@ class RegionForwarder:
         self._token = token
         self._refuse = refuse
         self._endpoint = endpoint_of(region, settings)
-        self._client: HttpClient | None = None
+        self._clients: list[HttpClient] = []  # the last is in use, and requests may still wait for the others
         self._client_inputs: object = None
         self._connections = asyncio.Semaphore(CONNECTIONS_MAX)
         self._tasks: dict[int, asyncio.Task[HttpResponse | Exception]] = {}  # by the `id` of the request
@@ -65,8 +65,8 @@ class RegionForwarder:
         for task in self._tasks.values():
             task.cancel()
         await asyncio.gather(*self._tasks.values(), return_exceptions=True)
-        if self._client is not None:
-            self._client.close()
+        for client in self._clients:
+            await client.aclose()
 
     def _finish(self, request: HttpRequest, respond: Respond, task: asyncio.Task[HttpResponse | Exception]) -> None:
         del self._tasks[id(request)]
@@ -110,7 +110,7 @@ class RegionForwarder:
         """Return the client, which is replaced when the URL or a certificate file changes. Raises TlsError."""
         settings, is_secure = self._settings, url.startswith("https:")
         inputs = (url, is_secure and file_times((settings.region_authorities, settings.https_certificate)))
-        if self._client is None or inputs != self._client_inputs:  # the old one's idle connections expire
-            self._client = HttpClient(url, trusted_by(settings) if is_secure else None, RESPONSE_BYTES_MAX)
+        if inputs != self._client_inputs:  # the old one's idle connections expire
+            self._clients.append(HttpClient(url, trusted_by(settings) if is_secure else None, RESPONSE_BYTES_MAX))
             self._client_inputs = inputs
-        return self._client
+        return self._clients[-1]

@@ -59,9 +59,9 @@ class InvokeSink:
                 )
         return outcome
 
-    def close(self) -> None:
+    async def aclose(self) -> None:
         """Close the connections."""
-        self._client.close()
+        await self._client.aclose()
 
 
 def judge(answer: HttpAnswer) -> Outcome:

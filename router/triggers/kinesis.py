@@ -211,9 +211,9 @@ class KinesisSink:
         self._is_failing = False
         return Returned()
 
-    def close(self) -> None:
+    async def aclose(self) -> None:
         """Close its connections."""
-        self._client.close()
+        await self._client.aclose()
 
     async def _put(self, name: str, records: Sequence[Record], accepted: dict[str, Record]) -> None:
         """Send one PutRecords request, add its successes to `accepted`, and raise its first error.

@@ -92,9 +92,9 @@ class KinesisClient:
             KinesisError(each.error_message or "", each.error_code) if each.error_code else None for each in results
         ]
 
-    def close(self) -> None:
-        """Close the idle connections."""
-        self._client.close()
+    async def aclose(self) -> None:
+        """Close the connections."""
+        await self._client.aclose()
 
     async def _call[Answer](
         self, operation: str, request: dict[str, Any], shape: type[Answer], timeout_s: float

@@ -23,7 +23,7 @@ WATCH_S: Final = 60.0
 class _Connected(Protocol):
     """A sink with connections of its own, which end with its mapping."""
 
-    def close(self) -> None: ...
+    async def aclose(self) -> None: ...
 
 
 class ConsumerRunner:
@@ -52,7 +52,7 @@ class ConsumerRunner:
         await self._tasks.stop()
         await asyncio.gather(*(each.close() for each in consumers))
         for id_ in list(self._sinks):
-            self._close_sink(id_)
+            await self._close_sink(id_)
 
     async def _watch(self) -> None:
         """Start a consumer for each new mapping, whenever the catalog changes."""
@@ -70,11 +70,11 @@ class ConsumerRunner:
         """Run a consumer until it ends by itself, when its mapping is deleted, and then forget it."""
         await self.consumers[id_].run()
         del self.consumers[id_]
-        self._close_sink(id_)
+        await self._close_sink(id_)
 
-    def _close_sink(self, id_: str) -> None:
+    async def _close_sink(self, id_: str) -> None:
         if isinstance(sink := self._sinks.pop(id_), _Connected):
-            sink.close()
+            await sink.aclose()
 
     def _new_owner(self) -> str:
         """Return a unique name under which a consumer takes a lease."""

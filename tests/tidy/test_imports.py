@@ -20,14 +20,14 @@ MAY_IMPORT = {
     "cluster": {
         *BASE,
         *LIBRARIES,
-        "aiohappyeyeballs",
+        "aiohttp",
         "cryptography",
         "grpc",
-        "httptools",
         "isal",
         "lmdb",
         "obstore",
         "uvloop",
+        "yarl",
         "webencodings",
     },
     "formats": {
@@ -115,8 +115,8 @@ ONLY_IN = {
     "amazon": ("trizone/formats/ion_values.py",),
     "webencodings": ("trizone/cluster/runtime/text_decoding.py", "trizone/testing/server/pytest_program.py"),
     "openpyxl": ("trizone/formats/sheets/workbooks.py", "trizone/formats/sheets/workbook_parts.py"),
-    "aiohappyeyeballs": ("trizone/cluster/net/http_client.py",),
-    "httptools": ("trizone/api/http/connection.py", "trizone/cluster/net/http_client.py"),
+    "aiohttp": ("trizone/cluster/net/http_session.py",),
+    "httptools": ("trizone/api/http/connection.py",),
     "isal": (
         "trizone/cluster/archive/encoding.py",
         "trizone/dynamo/checksum.py",

@@ -29,7 +29,7 @@ from trizone.cluster.cache_routes import (
 )
 from trizone.cluster.cache_settings import CacheSettings
 from trizone.cluster.net.aws_client import AwsClient, body_of
-from trizone.cluster.net.http_client import IDLE_MAX, HttpError
+from trizone.cluster.net.http_client import HttpError
 from trizone.cluster.net.trust import trusting
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.security.signing import SigningKey
@@ -40,7 +40,7 @@ DECISION_S: Final = 3.0
 """How long a router's decision is reused, and so how long a revoked permission lasts."""
 TIMEOUT_S: Final = 30.0
 """The timeout of a call. It exceeds the 25 s after which a router gives up."""
-CALLS_MAX: Final = IDLE_MAX
+CALLS_MAX: Final = 32
 """The limit on concurrent calls to each path. Paths queue separately, so hits never wait for slow misses or writes."""
 ANSWER_BYTES_MAX: Final = 128 << 20
 """A batch has up to 16 MB of items, which take several times that as JSON."""
@@ -143,9 +143,9 @@ class RouterBackend:
         if refusal_reason := self._refusal_reason(decision.auth):
             raise SettingsError(refusal_reason)
 
-    def close(self) -> None:
-        """Close the idle connections."""
-        self._client.close()
+    async def aclose(self) -> None:
+        """Close the connections."""
+        await self._client.aclose()
 
     async def _ask(self, request: msgspec.Struct, kind: Any) -> Any:
         """Send one of the requests in `cluster.cache_routes`, and decode the answer as `kind`."""

@@ -109,7 +109,7 @@ class CacheService:
             transport.abort()
         await self._tasks.stop()
         await self.cache.close()
-        self._backend.close()
+        await self._backend.aclose()
 
     def announce(self, local: Any) -> Announced:
         """Return the node address that discovery gives a client: `dax_advertise`, or the `local` one it reached."""

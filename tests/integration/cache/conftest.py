@@ -77,7 +77,7 @@ class World:
         await self.service.stop()
         self.cluster.faults.clear()
         await self.router.call("DeleteTable", {"TableName": self.table})
-        self.router.close()
+        await self.router.aclose()
 
 
 @pytest.fixture(scope="module")

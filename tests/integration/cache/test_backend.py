@@ -25,7 +25,7 @@ def cluster():
 async def backend(cluster):
     backend = RouterBackend(CacheSettings(router_endpoint=cluster.endpoint), SystemClock())
     yield backend
-    backend.close()
+    await backend.aclose()
 
 
 async def test_an_id_keeps_its_first_names(backend):
@@ -75,7 +75,7 @@ async def test_errors_carry_the_item_and_the_reasons(backend):
 async def test_a_web_page_cannot_act_as_a_cache(cluster):
     client = HttpClient(cluster.endpoint)
     answer = await client.request("PUT", f"{PATH}DescribeAuth", {"origin": "http://localhost:3000"}, b"{}", 10)
-    client.close()
+    await client.aclose()
     assert b"Web pages cannot" in answer.body
 
 
@@ -89,4 +89,4 @@ async def test_without_a_router_nothing_is_allowed_for_long():
     clock.boottime = lambda: DECISION_S
     with pytest.raises(ApiError, match="ServiceUnavailable"):
         await backend.authorize(None, "dax:GetItem", "127.0.0.1", False)
-    backend.close()
+    await backend.aclose()

@@ -9,7 +9,7 @@ import ssl
 import subprocess
 import sys
 import time
-from contextlib import closing, suppress
+from contextlib import aclosing, closing, suppress
 from urllib.request import urlopen
 
 import pytest
@@ -231,7 +231,7 @@ async def test_up_runs_a_cache_with_tls_permissions_and_metrics(tmp_path, monkey
         settings = CacheSettings(
             router_endpoint=endpoint, router_authorities=authority, dax_access_key_id=key, dax_secret_access_key=secret
         )
-        with closing(RouterBackend(settings, SystemClock())) as router:
+        async with aclosing(RouterBackend(settings, SystemClock())) as router:
             await router.call("CreateTable", table_request("things"))
 
         await dax.connect(url, signature, tls := ssl.create_default_context(cafile=authority))

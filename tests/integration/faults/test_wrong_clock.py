@@ -4,6 +4,7 @@ import asyncio
 import json
 import re
 import time
+from contextlib import aclosing
 from datetime import datetime
 from email.utils import parsedate_to_datetime
 
@@ -91,7 +92,8 @@ async def test_outgoing_signatures_have_neither_the_shift_nor_the_advance():
     clock.shift(24 * HOUR)
     async with await asyncio.start_server(echo_date, "127.0.0.1", 0) as server:
         url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
-        answer = await AwsClient(url, SigningKey(*KEYS, "us-east-1"), clock).send("GET", "/", {}, b"", 10)
+        async with aclosing(AwsClient(url, SigningKey(*KEYS, "us-east-1"), clock)) as client:
+            answer = await client.send("GET", "/", {}, b"", 10)
     assert datetime.fromisoformat(answer.body.decode()).timestamp() == pytest.approx(time.time(), abs=60)
 
 

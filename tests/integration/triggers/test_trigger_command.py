@@ -5,7 +5,7 @@ import json
 import os
 import signal
 import sys
-from contextlib import closing
+from contextlib import aclosing
 from functools import partial
 from types import SimpleNamespace
 
@@ -166,7 +166,7 @@ async def test_long_polls_hold_up_no_client_and_end_when_the_router_stops(trizon
     create(trizone_client)
     create(trizone_client, "others")
     uuid = trizone_cluster.triggers.add("orders", print)
-    with closing(HostConnection(parse_endpoint(trizone_cluster.endpoint), {})) as hosts:
+    async with aclosing(HostConnection(parse_endpoint(trizone_cluster.endpoint), {})) as hosts:
         host = RemoteHost(partial(hosts.send, uuid))
         mapping, shard = await host.mapping(None), (await host.shards()).shards[0]
         polls = [host.mapping(mapping), *(host.wait(shard.id, shard.head, 10) for _ in range(300))]

@@ -70,7 +70,7 @@ class _Connection:
 
     unwrap = wrap
 
-    def close(self) -> None:
+    async def aclose(self) -> None:
         pass
 
 

@@ -3,7 +3,7 @@
 import asyncio
 import json
 import ssl
-from contextlib import AsyncExitStack, closing
+from contextlib import AsyncExitStack, aclosing, closing
 from urllib.parse import urlsplit
 
 import pytest
@@ -68,7 +68,7 @@ async def send(url, region, call=WHO, *, secret="secret", signer=SigV4Auth, trus
     service, headers, body = call
     request = AWSRequest("POST", url + "/", headers, body if signer is SigV4Auth else "")
     signer(Credentials("key", secret), service, region).add_auth(request)
-    with closing(HttpClient(url, trusted)) as client:
+    async with aclosing(HttpClient(url, trusted)) as client:
         answer = await client.request("POST", request.url.removeprefix(url), dict(request.headers), body.encode(), 30)
     return answer.status, answer.body.decode()
 
@@ -184,7 +184,7 @@ async def test_policies_see_the_address_for_which_a_router_vouches(start, addres
     headers = {name.lower().encode(): value.encode() for name, value in signed.headers.items()}
     request = HttpRequest(b"POST", b"/", headers | {b"user-agent": b"caf\xe9\t\x7f"}, b"{}", None, address, True)
     wrapped = wrap_request(request, WEST, "", SECURED["regions_token"], enforces=True)
-    with closing(HttpClient(url)) as client:
+    async with aclosing(HttpClient(url)) as client:
         assert said in (await client.request("PUT", "/trizone/forwarded", wrapped | added, b"{}", 30)).body
 
 

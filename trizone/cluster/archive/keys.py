@@ -6,7 +6,7 @@ empty if unknown. A key that cannot be used raises ArchiveKeyError, so that it i
 """
 
 from collections.abc import Awaitable, Callable, Iterator
-from contextlib import closing, contextmanager
+from contextlib import aclosing, contextmanager
 
 from trizone.cluster.archive.encoding import ArchiveKeyError
 from trizone.cluster.encryption.envelope import TableCipher
@@ -71,7 +71,7 @@ def unlock_with(settings: Settings, clock: Clock, random: RandomSource) -> Unloc
             service = key_service_of(settings, clock, random) if getattr(settings, keys.service, True) else None
         if service is None:
             raise NoKeyServiceError(keys)
-        with closing(service):
+        async with aclosing(service):
             return await unwrapped(service, random, keys)
 
     return unlock

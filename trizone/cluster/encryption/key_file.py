@@ -194,7 +194,7 @@ class KeyFileService:
         except SecretError:
             raise self._lacks(f"a version of the key {master}") from None
 
-    def close(self) -> None:
+    async def aclose(self) -> None:
         """It holds nothing open."""
 
     def _versions(self, master: str) -> Keyring:

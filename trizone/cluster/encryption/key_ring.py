@@ -107,7 +107,7 @@ class KeyRing:
     async def close(self) -> None:
         """Stop the background work, and close the service."""
         await self._tasks.stop()
-        self.service.close()
+        await self.service.aclose()
 
     def _entry(self, keys: TableKeys) -> _RingEntry:
         """Return the entry of these keys. If they are new or newly wrapped, begin to unwrap them in the background."""

@@ -48,6 +48,6 @@ class KeyService(Protocol):
         """Decrypt a data key. It needs the `context` that it was wrapped with."""
         ...
 
-    def close(self) -> None:
+    async def aclose(self) -> None:
         """Release its connections."""
         ...

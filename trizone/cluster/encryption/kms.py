@@ -92,9 +92,9 @@ class KmsService:
             raise KeyUnreachableError(f"{self._client.url} decrypted a data key to {len(plain)} bytes.")
         return plain
 
-    def close(self) -> None:
-        """Close the idle connections."""
-        self._client.close()
+    async def aclose(self) -> None:
+        """Close the connections."""
+        await self._client.aclose()
 
     async def _call[T](self, operation: str, key: str, request: dict[str, Any], shape: type[T]) -> T:
         try:

@@ -56,9 +56,9 @@ class AwsClient:
         except ValueError, msgspec.DecodeError, RecursionError:
             raise ApiError(NOT_AN_API_ERROR, "The result has the wrong form", status=200) from None
 
-    def close(self) -> None:
-        """Close the idle connections."""
-        self._http.close()
+    async def aclose(self) -> None:
+        """Close the connections."""
+        await self._http.aclose()
 
 
 def body_of(answer: HttpAnswer) -> bytes:

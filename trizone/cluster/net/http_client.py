@@ -4,28 +4,21 @@ import asyncio
 import socket
 import ssl
 import struct
-from collections.abc import Mapping
+from collections.abc import AsyncIterable, Mapping
 from contextlib import suppress
 from functools import cache
+from importlib import import_module
 from typing import TYPE_CHECKING, Final, NamedTuple
 from urllib.parse import urlsplit
-
-import aiohappyeyeballs
-import httptools
 
 from trizone.cluster.net.trust import trusting
 
 if TYPE_CHECKING:
     from trizone.cluster.net.http_proxy import HttpProxy
+    from trizone.cluster.net.http_session import HttpSession
 
 CONNECT_S: Final = 5.0
-NEXT_ADDRESS_S: Final = 0.25
-"""A name's next address is tried as well if no connection has come about after this, as RFC 8305 recommends."""
-IDLE_S: Final = 1.5
-"""An unused connection is closed after this. Some servers close theirs after 2 s, and a request could be lost."""
-IDLE_MAX: Final = 32
 ANSWER_BYTES_MAX: Final = 16 << 20
-READ_BYTES: Final = 1 << 18
 
 
 class HttpError(Exception):
@@ -48,20 +41,15 @@ class HttpAnswer(NamedTuple):
     body: bytes
 
 
-class _HttpStreams(NamedTuple):
-    reader: asyncio.StreamReader
-    writer: asyncio.StreamWriter
-
-
 @cache
 def _system_trust() -> ssl.SSLContext:
     return trusting()  # loading the authorities blocks the event loop
 
 
 class HttpClient:
-    """Requests to the server at `url`, whose path is the `prefix`. It follows no redirect.
+    """Requests to the server at `url`, whose path is the `prefix`. It follows no redirect, and never retries.
 
-    It uses no proxy but the given one.
+    It uses no proxy but the given one. A client that has sent a request must be closed.
     """
 
     def __init__(
@@ -76,8 +64,7 @@ class HttpClient:
         parts = urlsplit(url)
         self.url, self.authority, self.prefix = url.rstrip("/"), parts.netloc, parts.path.rstrip("/")
         self._tls = (trusted or _system_trust()) if parts.scheme == "https" else None
-        self._address = parts.hostname, parts.port or (443 if self._tls else 80)
-        self._idle: dict[_HttpStreams, asyncio.TimerHandle] = {}
+        self._session: HttpSession | None = None
 
     async def request(
         self, method: str, path: str, headers: Mapping[str, str], body: bytes, seconds: float
@@ -85,129 +72,70 @@ class HttpClient:
         """The answer within `seconds` of connecting. `path` and `headers` are printable ASCII. Raises HttpError."""
         fields = {"host": self.authority, **headers, "content-length": str(len(body))}
         if self._proxy and not self._tls:
-            path, fields = f"http://{self.authority}{path}", fields | self._proxy.headers
-        head = _head(method, path, fields)
-        connection, is_reusable = await self._connect(), False
+            fields |= self._proxy.headers
+        texts = (path, *fields, *fields.values())
+        assert all(text.isascii() and text.isprintable() for text in texts), "text must not act as a header"
+        session = self._session or await self._open_session()
+        transport: asyncio.Transport | None = None
+
+        def on_connect(opened: asyncio.Transport | None) -> None:
+            nonlocal transport
+            transport = opened
+            timeout.reschedule(asyncio.get_running_loop().time() + seconds)
+
         try:
-            async with asyncio.timeout(seconds):
-                connection.writer.writelines((head, body))
-                answer, is_reusable = await _Response().read(connection.reader, self._answer_bytes_max)
-                return answer
-        except TimeoutError:
-            raise HttpError(f"{self.url} did not answer in {seconds:g} s", past_limit=True) from None
-        except (OSError, httptools.HttpParserError, httptools.HttpParserUpgrade) as error:
+            async with (
+                asyncio.timeout(CONNECT_S) as timeout,
+                session.send(method, path, fields, body, on_connect) as response,
+            ):
+                content = await self._bounded(response.content.iter_any())
+        except (OSError, UnicodeError) as error:
+            if transport is None:
+                reason = str(error) or "no connection in time"
+                raise HttpError(f"{self.url} cannot be reached: {reason}", was_sent=False) from None
+            _reset_if_closing(transport)
+            if timeout.expired():
+                raise HttpError(f"{self.url} did not answer in {seconds:g} s", past_limit=True) from None
             raise HttpError(f"{self.url} gave no valid answer: {error}") from None
         except asyncio.CancelledError:
-            _reset_at_close(connection.writer)
+            if transport is not None:
+                _reset_if_closing(transport)
             raise
-        finally:
-            if is_reusable and len(self._idle) < IDLE_MAX:
-                self._idle[connection] = asyncio.get_running_loop().call_later(IDLE_S, self._expire, connection)
-            else:
-                connection.writer.transport.abort()
+        received = {name.decode("latin-1").lower(): value.decode("latin-1") for name, value in response.raw_headers}
+        return HttpAnswer(response.status, received, content)
 
-    def close(self) -> None:
-        """Close the idle connections."""
-        for connection in list(self._idle):
-            self._expire(connection)
+    async def aclose(self) -> None:
+        """Close all connections. A later request opens new ones."""
+        session, self._session = self._session, None
+        if session is not None:
+            await session.aclose()
 
-    def _expire(self, connection: _HttpStreams) -> None:
-        self._idle.pop(connection).cancel()
-        connection.writer.transport.abort()
-
-    async def _connect(self) -> _HttpStreams:
-        while self._idle:
-            connection, timer = self._idle.popitem()
-            timer.cancel()
-            if not (connection.reader.at_eof() or connection.writer.is_closing()):
-                return connection
-            connection.writer.transport.abort()
-        try:
-            async with asyncio.timeout(CONNECT_S):
-                if self._proxy:
-                    return await self._connect_through(self._proxy)
-                return await _open(*self._address, self._tls)
-        except (OSError, UnicodeError, EOFError, asyncio.LimitOverrunError) as error:
-            reason = getattr(error, "strerror", "") or str(error) or "no connection in time"
-            raise HttpError(f"{self.url} cannot be reached: {reason}", was_sent=False) from None
-
-    async def _connect_through(self, proxy: HttpProxy) -> _HttpStreams:
-        """Connect to the proxy. For HTTPS, have it open a tunnel to the server."""
-        tls = (self._tls or _system_trust()) if proxy.has_tls else None
-        reader, writer = await _open(proxy.host, proxy.port, tls)
-        if self._tls:
-            host, port = self._address
-            target = f"[{host}]:{port}" if ":" in str(host) else f"{host}:{port}"
+    async def _open_session(self) -> HttpSession:
+        # The first import of aiohttp would hold the event loop for a fifth of a second.
+        module = await asyncio.to_thread(import_module, "trizone.cluster.net.http_session")
+        if self._session is None:
+            tls = self._tls or (_system_trust() if self._proxy and self._proxy.has_tls else None)
             try:
-                writer.write(_head("CONNECT", target, {"host": target, **proxy.headers}))
-                status = (await reader.readuntil(b"\r\n\r\n")).partition(b" ")[2][:3]
-                if not status.startswith(b"2"):
-                    raise ConnectionError(f"the proxy refuses it with the status {status.decode()}")
-                await writer.start_tls(self._tls, server_hostname=host)
-            except BaseException:
-                writer.transport.abort()
-                raise
-        return _HttpStreams(reader, writer)
+                self._session = module.HttpSession(self.url, tls, self._proxy)
+            except ValueError as error:
+                raise HttpError(f"{self.url} cannot be reached: {error}", was_sent=False) from None
+        return self._session
+
+    async def _bounded(self, parts: AsyncIterable[bytes]) -> bytes:
+        """Join the parts of a body. Raises HttpError if they are too large."""
+        received, size = [], 0
+        async for part in parts:
+            if (size := size + len(part)) > self._answer_bytes_max:
+                raise HttpError(f"The answer has more than {self._answer_bytes_max >> 20} MB", past_limit=True)
+            received.append(part)
+        return b"".join(received)
 
 
-async def _open(host: str | None, port: int, tls: ssl.SSLContext | None) -> _HttpStreams:
-    """Connect to the first address of `host` that answers. uvloop lacks asyncio's `happy_eyeballs_delay`."""
-    addresses = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
-    opened = await aiohappyeyeballs.start_connection(addresses, happy_eyeballs_delay=NEXT_ADDRESS_S)
-    name = host if tls else None
-    return _HttpStreams(*await asyncio.open_connection(sock=opened, ssl=tls, server_hostname=name, limit=READ_BYTES))
-
-
-def _head(method: str, target: str, fields: Mapping[str, str]) -> bytes:
-    lines = [f"{method} {target} HTTP/1.1", *(f"{name}: {value}" for name, value in fields.items())]
-    assert all(line.isascii() and line.isprintable() for line in lines), "text must not act as a header"
-    return "\r\n".join((*lines, "", "")).encode()
-
-
-class _Response:
-    """Reads one response. httptools calls the `on_` methods while it parses."""
-
-    def __init__(self) -> None:
-        self._parser = httptools.HttpResponseParser(self)
-        self._headers: dict[str, str] = {}
-        self._body: list[bytes] = []
-        self._status, self._is_complete, self._keeps_alive = 0, False, False
-
-    async def read(self, reader: asyncio.StreamReader, bytes_max: int) -> tuple[HttpAnswer, bool]:
-        """The answer, and whether the connection can be used again. Raises OSError and the parser's errors."""
-        try:
-            await self._parse(reader, bytes_max)
-        finally:
-            del self._parser  # it refers to this object, and the cycle would hold the body
-        return HttpAnswer(self._status, self._headers, b"".join(self._body)), self._keeps_alive
-
-    async def _parse(self, reader: asyncio.StreamReader, bytes_max: int) -> None:
-        size = 0
-        while not self._is_complete:
-            if not (data := await reader.read(READ_BYTES)):
-                if self._status < 200 or self._headers.keys() & {"content-length", "transfer-encoding"}:
-                    raise ConnectionError("it closed the connection")
-                break  # a body without a declared length ends with the connection
-            if (size := size + len(data)) > bytes_max:
-                raise HttpError(f"The answer has more than {bytes_max >> 20} MB", past_limit=True)
-            self._parser.feed_data(data)
-
-    def on_header(self, name: bytes, value: bytes) -> None:
-        self._headers[name.decode("latin-1").lower()] = value.decode("latin-1")
-
-    def on_headers_complete(self) -> None:
-        self._status = self._parser.get_status_code()
-
-    def on_body(self, body: bytes) -> None:
-        self._body.append(body)
-
-    def on_message_complete(self) -> None:
-        self._is_complete = self._status >= 200  # the real response follows one with a status of 1xx
-        self._keeps_alive = self._is_complete and self._parser.should_keep_alive()
-
-
-def _reset_at_close(writer: asyncio.StreamWriter) -> None:
-    """Have the close reset the connection. The server then knows that nobody waits, and unsent bytes stay unsent."""
-    if (opened := writer.get_extra_info("socket")) is not None:
+def _reset_if_closing(transport: asyncio.Transport) -> None:
+    """Turn the close of a connection into a reset. The server then knows that nobody waits, and gets no more bytes."""
+    if not transport.is_closing():  # the answer was complete, and another request may have the connection by now
+        return
+    if (opened := transport.get_extra_info("socket")) is not None:
         with suppress(OSError):  # it is closed already
             opened.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+    transport.abort()

@@ -8,7 +8,7 @@ import asyncio
 import logging
 import os
 from collections.abc import Awaitable, Callable, Mapping
-from contextlib import closing
+from contextlib import aclosing
 from datetime import datetime
 from enum import Enum
 from pathlib import Path
@@ -168,7 +168,7 @@ async def _call(
         raise ValueError("a token or URL has a control character")
     parts = urlsplit(url)
     path = (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
-    with closing(connect(f"{parts.scheme}://{parts.netloc}")) as client:
+    async with aclosing(connect(f"{parts.scheme}://{parts.netloc}")) as client:
         answer = await client.request(method, path, headers, body, _TIMEOUT_S)
     if answer.status != 200:
         kind = AccessDeniedError if answer.status in (401, 403) else StoreUnavailableError

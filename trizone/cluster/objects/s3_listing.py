@@ -7,7 +7,7 @@ anywhere in the folder. Callers delete what a listing does not protect, and impo
 import asyncio
 import ssl
 from collections.abc import AsyncGenerator
-from contextlib import closing
+from contextlib import aclosing
 from functools import cached_property
 from hashlib import sha256
 from typing import Final, NamedTuple
@@ -48,7 +48,7 @@ class S3Listing:
     async def objects(self, prefix: str) -> AsyncGenerator[ObjectInfo]:
         """Yield the objects that the server lists for the prefix. Raises ObjectStoreError, also after some of them."""
         token, used_tokens = "", set()
-        with closing(self._client(self._endpoint)) as client:
+        async with aclosing(self._client(self._endpoint)) as client:
             while token not in used_tokens:
                 used_tokens.add(token)
                 objects, token = await self._page_with_retries(client, prefix, token)

@@ -42,6 +42,6 @@ class HostConnection:
         except HttpError as error:
             raise unavailable(str(error)) from None
 
-    def close(self) -> None:
-        """Close the idle connections."""
-        self._client.close()
+    async def aclose(self) -> None:
+        """Close the connections."""
+        await self._client.aclose()

@@ -14,7 +14,7 @@ from tests.support.sources import ROOT
 pytestmark = pytest.mark.extended
 
 HEAVY = (
-    *("amazon", "cryptography", "grpc", "lark", "nicegui", "obstore", "prometheus_client", "yaml"),
+    *("aiohttp", "amazon", "cryptography", "grpc", "lark", "nicegui", "obstore", "prometheus_client", "yaml"),
     *("trizone.cli", "trizone.formats.reader", "trizone.operator_tools.launcher.composition", "trizone.replicator"),
     *(
         "trizone.api.partiql",
@@ -77,6 +77,12 @@ def test_a_first_test_imports_nothing_heavy_and_pytest_does_not_compile_the_clus
 @pytest.mark.rotating
 def test_a_router_process_has_all_its_modules_before_it_serves():
     assert subprocess.check_output([sys.executable, "-c", ROUTER], text=True).split() == []
+
+
+def test_a_service_that_calls_nobody_does_not_import_aiohttp():
+    script = "import sys, trizone.storagenode.__main__, trizone.autoadmin.__main__, trizone.router.forwarding.forwarder"
+    script += f"\n{ROUTER}\nprint(*sys.modules)"
+    assert "aiohttp" not in subprocess.check_output([sys.executable, "-c", script], text=True).split()
 
 
 @pytest.mark.rotating_repeats

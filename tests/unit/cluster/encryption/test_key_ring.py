@@ -31,7 +31,7 @@ class Service:
             raise self.errors[master]
         return wrapped
 
-    def close(self):
+    async def aclose(self):
         pass
 
 

@@ -98,7 +98,7 @@ class Monitor:
         for cluster in list(self._clusters.values()):
             await cluster.end_lasting(*cluster.lasting)
         while self._clients:
-            self._clients.pop().close()
+            await self._clients.pop().aclose()
         self._clusters = {}
         return exchanges
 
