@@ -97,22 +97,8 @@ class NodeSessions:
                 self._attester.heard(report)
                 if await self._refuse_old_node(first, stream):  # the cluster may require a newer version by now
                     break
-                if self._adoption.is_foreign(first):
-                    break  # its next session is refused, with the reason
-                if self._adoption.is_left_out(node):
-                    await self._adoption.consider()
-                    continue
-                if (report.unchanged or report.partial) and node not in self._control.view.nodes:
-                    break  # the view has lost this node; its next session sends a full report
-                if report.unchanged:
-                    if self._sessions.get(node) is stream:
-                        self._control.heard(report)
-                        await self._adoption.consider()
-                    continue
-                if self._sessions.get(node) is stream:
-                    await self._take_report(report)
-                if report.catalog_version == 0:  # the node could not apply the delta: resend the whole catalog
-                    sender.restart(0, 0)
+                if not await self._take_later_report(first, report, stream, sender):
+                    break
         finally:
             if pushing is not None:
                 pushing.cancel()
@@ -121,6 +107,29 @@ class NodeSessions:
                 self._control.lost(node)
                 self._adoption.lost(node)
                 _log.info("storage node %s is gone", first.node.name, extra={"node": node})
+
+    async def _take_later_report(
+        self, first: node_pb2.Report, report: node_pb2.Report, stream: Stream, sender: CatalogSender
+    ) -> bool:
+        """Take a report that follows the `first` of its session. Return whether the session goes on."""
+        node = first.node.node
+        if self._adoption.is_foreign(first):
+            return False  # its next session is refused, with the reason
+        if self._adoption.is_left_out(node):
+            await self._adoption.consider()
+            return True
+        if (report.unchanged or report.partial) and node not in self._control.view.nodes:
+            return False  # the view has lost this node; its next session sends a full report
+        if report.unchanged:
+            if self._sessions.get(node) is stream:
+                self._control.heard(report)
+                await self._adoption.consider()
+            return True
+        if self._sessions.get(node) is stream:
+            await self._take_report(report)
+        if report.catalog_version == 0:  # the node could not apply the delta: resend the whole catalog
+            sender.restart(0, 0)
+        return True
 
     async def _push(self, first: node_pb2.Report, sender: CatalogSender) -> None:
         """Send the node the catalog and its changes, unless and until that would overwrite a newer copy."""

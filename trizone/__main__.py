@@ -6,8 +6,9 @@ import argparse
 import os
 import signal
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from functools import partial
+from pkgutil import resolve_name
 
 from trizone import _OPTIONAL_MODULES, _lacking, _why_unable_to_run
 
@@ -82,6 +83,43 @@ COMMANDS = {name: summary for group in GROUPS.values() for name, summary in grou
 _SUMMARY = "Trizone is a replicated DynamoDB cluster to run, test against and break."
 _SPAWNING_STORAGE = ("up", "container", "demo", "run")
 """The commands that may run storage nodes in child processes, where a missing module would end in a traceback."""
+_MODULES = {
+    "up": "up",
+    "container": "up",
+    "stop": "control",
+    "logs": "control",
+    "run": "up",
+    "reset": "control",
+    "clock": "control",
+    "console": "console",
+    "sql": "shell.commands",
+    "demo": "shell.commands",
+    "status": "status",
+    "tables": "status",
+    "jobs": "status",
+    "table": "table.commands",
+    "stack": "stacks.commands",
+    "design": "design.commands",
+    "throttling": "throttling",
+    "partition": "partition",
+    "requests": "requests",
+    "trigger": "triggers.commands",
+    "fault": "fault",
+    "scenario": "scenario",
+    "cluster": "cluster",
+    "certs": "certs",
+    "archive": "cluster_backups.commands",
+    "support-bundle": "support_bundle",
+    "user": "user",
+    "key": "key",
+    "regions": "regions",
+    "node": "node",
+    "cache": "cache",
+    "help": "guidance.commands",
+    "manual": "guidance.manual",
+    "completion": "guidance.commands",
+}
+"""The module in `trizone.cli` that has `define_COMMAND`, for each command that is not a service."""
 
 
 def parser(chosen: str | None = None) -> Parser:
@@ -112,82 +150,12 @@ def _overview() -> str:
 
 def _define(name: str, command: Parser) -> None:
     """Import a command's module, which adds its arguments and sets `run` to the function that carries it out."""
-    define: Callable[[Parser], None]
-    match name:
-        case "up":
-            from trizone.cli.up import define_up as define
-        case "container":
-            from trizone.cli.up import define_container as define
-        case "stop":
-            from trizone.cli.control import define_stop as define
-        case "logs":
-            from trizone.cli.control import define_logs as define
-        case "run":
-            from trizone.cli.up import define_run as define
-        case "reset":
-            from trizone.cli.control import define_reset as define
-        case "clock":
-            from trizone.cli.control import define_clock as define
-        case "console":
-            from trizone.cli.console import define_console as define
-        case "sql":
-            from trizone.cli.shell.commands import define_sql as define
-        case "demo":
-            from trizone.cli.shell.commands import define_demo as define
-        case "status":
-            from trizone.cli.status import define_status as define
-        case "tables":
-            from trizone.cli.status import define_tables as define
-        case "jobs":
-            from trizone.cli.status import define_jobs as define
-        case "table":
-            from trizone.cli.table.commands import define_table as define
-        case "stack":
-            from trizone.cli.stacks.commands import define_stack as define
-        case "design":
-            from trizone.cli.design.commands import define_design as define
-        case "throttling":
-            from trizone.cli.throttling import define_throttling as define
-        case "partition":
-            from trizone.cli.partition import define_partition as define
-        case "requests":
-            from trizone.cli.requests import define_requests as define
-        case "trigger":
-            from trizone.cli.triggers.commands import define_trigger as define
-        case "fault":
-            from trizone.cli.fault import define_fault as define
-        case "scenario":
-            from trizone.cli.scenario import define_scenario as define
-        case "cluster":
-            from trizone.cli.cluster import define_cluster as define
-        case "certs":
-            from trizone.cli.certs import define_certs as define
-        case "archive":
-            from trizone.cli.cluster_backups.commands import define_archive as define
-        case "support-bundle":
-            from trizone.cli.support_bundle import define_support_bundle as define
-        case "user":
-            from trizone.cli.user import define_user as define
-        case "key":
-            from trizone.cli.key import define_key as define
-        case "regions":
-            from trizone.cli.regions import define_regions as define
-        case "node":
-            from trizone.cli.node import define_node as define
-        case "cache":
-            from trizone.cli.cache import define_cache as define
-        case "help":
-            from trizone.cli.guidance.commands import define_help
-
-            define = partial(define_help, parser)
-        case "manual":
-            from trizone.cli.guidance.manual import define_manual as define
-        case "completion":
-            from trizone.cli.guidance.commands import define_completion
-
-            define = partial(define_completion, parser)
-        case _:
-            from trizone.cli.services import define_service as define
+    if name in _MODULES:
+        define = resolve_name(f"trizone.cli.{_MODULES[name]}:define_{name.replace('-', '_')}")
+    else:
+        define = resolve_name("trizone.cli.services:define_service")
+    if name in ("help", "completion"):  # they describe the other commands
+        define = partial(define, parser)
     define(command)
 
 

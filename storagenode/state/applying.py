@@ -184,9 +184,7 @@ class WriteBatchBuilder:
         """Add a command's effects. Return an operation id that the caller has yet to record, or 0."""
         match command:
             case commands.WriteCommand():
-                self._write(command.key, command.stored, command.old_size, position)
-                if command.tagged_id:
-                    self._add_ids([command.operation_id], position)
+                self._add_write(command, position)
                 return command.tagged_id or command.operation_id
             case WritesCommand():
                 self._stamp = max(self._stamp, command.stamp)
@@ -197,20 +195,7 @@ class WriteBatchBuilder:
                 self._add_ids(ids + command.tagged_ids, position)  # in this order, no id outlives its tagged one
                 return 0
             case commands.SchemaCommand():
-                is_first = self.schema is None and self._store.meta(SCHEMA) is None
-                self.schema = decode_table(command.definition)
-                if self.schema.encryption is not None:
-                    self._store.keys.learn(self.schema)
-                    self._store.keys.require()
-                    self.batch.encrypts |= is_first
-                self._set_readers(self.readers.with_schema(self.schema, position, self.batch, first=is_first))
-                stream_expiry.remove_unlisted(self.schema, self._store, self.batch)
-                if self.readers.streams:
-                    self._close_missed_shards(self.schema, position)
-                self.expiry = expiries.with_schema(self.expiry, self.schema, position, self.batch, first=is_first)
-                self.local = local_indexes_of(self.schema)
-                self._is_global = is_global(self.schema)
-                self.batch.meta[SCHEMA] = command.definition
+                self._add_schema(command, position)
                 return 0
             case PreparesCommand() | CommitsCommand() | PrepareCommand() | FinishCommand():
                 self._add_transaction_command(command, position)
@@ -227,8 +212,7 @@ class WriteBatchBuilder:
                 self.readers = self.readers.sealed(self.lineage, self.batch)
                 return 0
             case ExpiryCommand():
-                if self.expiry is not None:
-                    self.expiry = self.expiry.apply(command, self.batch, self._current_item)
+                self._add_expiry(command)
                 return 0
             case (
                 RegionalCommand()
@@ -253,6 +237,31 @@ class WriteBatchBuilder:
             case stream_jumps.RecoveredCommand():
                 self._add_recovery(command, position)
                 return 0
+
+    def _add_write(self, command: commands.WriteCommand, position: int) -> None:
+        self._write(command.key, command.stored, command.old_size, position)
+        if command.tagged_id:
+            self._add_ids([command.operation_id], position)
+
+    def _add_schema(self, command: commands.SchemaCommand, position: int) -> None:
+        is_first = self.schema is None and self._store.meta(SCHEMA) is None
+        self.schema = decode_table(command.definition)
+        if self.schema.encryption is not None:
+            self._store.keys.learn(self.schema)
+            self._store.keys.require()
+            self.batch.encrypts |= is_first
+        self._set_readers(self.readers.with_schema(self.schema, position, self.batch, first=is_first))
+        stream_expiry.remove_unlisted(self.schema, self._store, self.batch)
+        if self.readers.streams:
+            self._close_missed_shards(self.schema, position)
+        self.expiry = expiries.with_schema(self.expiry, self.schema, position, self.batch, first=is_first)
+        self.local = local_indexes_of(self.schema)
+        self._is_global = is_global(self.schema)
+        self.batch.meta[SCHEMA] = command.definition
+
+    def _add_expiry(self, command: ExpiryCommand) -> None:
+        if self.expiry is not None:
+            self.expiry = self.expiry.apply(command, self.batch, self._current_item)
 
     def _add_recovery(self, command: stream_jumps.RecoveredCommand, position: int) -> None:
         """Part from the history that the lost replicas had, for streams and for other regions."""

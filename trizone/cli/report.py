@@ -81,13 +81,7 @@ def show(status: Status, *, as_json: bool, details: bool = False, names_options:
     With `names_options` the short form mentions the options of `trizone status` that show more.
     """
     if as_json:
-        content = {name: getattr(status, name) for name in ("endpoint", "processes", "partitions", "auto_admins")}
-        for name in _OPTIONAL_JSON_FIELDS:
-            if value := getattr(status, name):
-                content[name] = value
-        if status.disk_use:
-            content["processes"] = _with_disk_use(status)
-        print_json(content)
+        print_json(_json_content(status))
         return
     fork = f", fork {printable(status.fork)}" if status.fork else ""
     print(f"region {status.region}{fork}" + (f", endpoint {status.endpoint}" if status.endpoint else ""), end="\n\n")
@@ -128,6 +122,16 @@ def show(status: Status, *, as_json: bool, details: bool = False, names_options:
         own = [each.line for each in findings if each.subject == subject and _is_in_section(each, sections)]
         if own or is_always_shown:
             _print_paragraph(heading, own)
+
+
+def _json_content(status: Status) -> dict[str, object]:
+    content = {name: getattr(status, name) for name in ("endpoint", "processes", "partitions", "auto_admins")}
+    for name in _OPTIONAL_JSON_FIELDS:
+        if value := getattr(status, name):
+            content[name] = value
+    if status.disk_use:
+        content["processes"] = _with_disk_use(status)
+    return content
 
 
 def _print_paragraph(lines: Iterable[str], indented: Iterable[str] = ()) -> None:

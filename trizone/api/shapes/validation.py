@@ -304,13 +304,10 @@ def _attribute_map_check(member: Shape, java: str) -> Check:
 
 
 def _compile_structure(compiler: _Compiler, name: str, entry: dict[str, Any]) -> Shape:
-    """Compile a structure. Its `check` also drops null and unknown members, and converts numbers to integers."""
     java = f"class {MODEL_PACKAGE}.{name}"
     if name == "AttributeValue":
         return Shape(name, "structure", java, _check_attribute_value, _nothing, _render_attribute_value)
     shapes = {member: compiler.member(name, member, shape) for member, shape in entry["members"].items()}
-    checks = {member: shape.check for member, shape in shapes.items()}
-    integers = {member: shape.type for member, shape in shapes.items() if shape.type in INTEGER_BITS}
     # A request's missing TableName has texts of its own, see check_table_name.
     names_table = name in compiler.inputs and entry["members"].get("TableName") == "TableArn"
     own_text = {"TableName"} if names_table else rules.OWN_TEXT.get(name, frozenset())
@@ -320,6 +317,31 @@ def _compile_structure(compiler: _Compiler, name: str, entry: dict[str, Any]) ->
     first = rules.MEMBER_ORDER.get(name, ())
     rest = [member for member in shapes if member not in first]
     order = [(member, shapes[member]) for member in (*first, *rest)]
+
+    def gather(value: Any, path: str, errors: list[str]) -> None:
+        for member, shape in order:
+            if len(errors) >= ERRORS_MAX:
+                return
+            content = value.get(member)
+            if content is not None:
+                shape.gather(content, path_of(path, member), errors)
+            elif member in required and waiver not in value:
+                errors.append(constraint_message(None, path_of(path, member), "Member must not be null"))
+
+    def render(value: Any) -> str:
+        present = ((member, shape) for member, shape in shapes.items() if value.get(member) is not None)
+        fields = ", ".join(f"{path_of('', member)}={shape.render(value[member])}" for member, shape in present)
+        return f"{name}({fields})"
+
+    return Shape(name, "structure", java, _structure_check(java, shapes, required, waiver), gather, render)
+
+
+def _structure_check(
+    java: str, shapes: dict[str, Shape], required: list[str], waiver: str | None
+) -> Callable[[Any], bool]:
+    """Return a structure's `check`. It also drops null and unknown members, and converts numbers to integers."""
+    checks = {member: shape.check for member, shape in shapes.items()}
+    integers = {member: shape.type for member, shape in shapes.items() if shape.type in INTEGER_BITS}
 
     def check(value: Any) -> bool:
         if type(value) is not dict:
@@ -343,22 +365,7 @@ def _compile_structure(compiler: _Compiler, name: str, entry: dict[str, Any]) ->
                 return False
         return holds
 
-    def gather(value: Any, path: str, errors: list[str]) -> None:
-        for member, shape in order:
-            if len(errors) >= ERRORS_MAX:
-                return
-            content = value.get(member)
-            if content is not None:
-                shape.gather(content, path_of(path, member), errors)
-            elif member in required and waiver not in value:
-                errors.append(constraint_message(None, path_of(path, member), "Member must not be null"))
-
-    def render(value: Any) -> str:
-        present = ((member, shape) for member, shape in shapes.items() if value.get(member) is not None)
-        fields = ", ".join(f"{path_of('', member)}={shape.render(value[member])}" for member, shape in present)
-        return f"{name}({fields})"
-
-    return Shape(name, "structure", java, check, gather, render)
+    return check
 
 
 _COMPILE: dict[str, Callable[[_Compiler, str, dict[str, Any]], Shape]] = {

@@ -342,16 +342,10 @@ def after_refusal(
         case _Reason.KEY_UNAVAILABLE if sent.tries.keyless >= KEYLESS_MAX:
             return Fail(in_doubt(refusal.detail) if sent.may_have_written else unavailable(refusal.detail))
         case _Reason.NOT_READY | _Reason.OVERLOADED | _Reason.NOT_LEADER if sent.any_replica:
-            if refusal.HasField("stale_at"):
-                _note_stale(routes, partition, node, refusal, sent.tries, now)
-            if refusal.reason == _Reason.NOT_LEADER and refusal.leader_node:
-                routes.learn(partition.id, refusal.leader_node, refusal.epoch)
-            return _next_replica(routes, partition, node, sent.tries, now)
-        case _Reason.NOT_LEADER | _Reason.KEY_UNAVAILABLE:  # another replica may have the keys that this one lacks
-            return _not_leader(routes, partition, node, refusal, sent, now)
-        case _Reason.STALE_EPOCH:
-            if refusal.leader_node == node:
-                return _stale_epoch(routes, partition, node, refusal, sent, now)
+            return _replica_refused(routes, partition, node, refusal, sent, now)
+        case _Reason.STALE_EPOCH if refusal.leader_node == node:
+            return _stale_epoch(routes, partition, node, refusal, sent, now)
+        case _Reason.NOT_LEADER | _Reason.STALE_EPOCH | _Reason.KEY_UNAVAILABLE:  # another replica may have the keys
             return _not_leader(routes, partition, node, refusal, sent, now)
         case _Reason.NOT_READY:  # from a leader that cannot serve yet, or a node that is still opening the replica
             routes.learn(partition.id, node, refusal.epoch)
@@ -364,18 +358,35 @@ def after_refusal(
         case _Reason.OUT_OF_RANGE:
             return _out_of_range(routes, node, refusal, sent)
         case _Reason.SCHEMA_CHANGED:
-            if refusal.schema_version > sent.schema_version:
-                return AwaitCatalog(refusal.schema_version)
-            if sent.any_replica:  # this replica lags, and may never catch up
-                routes.note_missing_replica(partition.id, node, now)
-                return _next_replica(routes, partition, node, sent.tries, now)
-            return sent.tries.again(node, is_immediate=False)  # the node's catalog is older than ours
+            return _schema_changed(routes, partition, node, refusal, sent, now)
         case _Reason.DISK_FULL:
             return Fail(DiskFullError(refusal.detail))
         case _Reason.WRONG_CLUSTER:
             routes.suspect(node, now)  # another cluster's node has taken over the address
             return sent.tries.again(routes.next_node(partition, node, now), is_immediate=False)
     return sent.tries.again(0, is_immediate=False)
+
+
+def _replica_refused(
+    routes: Routes, partition: Partition, node: int, refusal: common_pb2.Refusal, sent: SentVersions, now: float
+) -> Next:
+    """Go on with a read that any replica may serve."""
+    if refusal.HasField("stale_at"):
+        _note_stale(routes, partition, node, refusal, sent.tries, now)
+    if refusal.reason == _Reason.NOT_LEADER and refusal.leader_node:
+        routes.learn(partition.id, refusal.leader_node, refusal.epoch)
+    return _next_replica(routes, partition, node, sent.tries, now)
+
+
+def _schema_changed(
+    routes: Routes, partition: Partition, node: int, refusal: common_pb2.Refusal, sent: SentVersions, now: float
+) -> Next:
+    if refusal.schema_version > sent.schema_version:
+        return AwaitCatalog(refusal.schema_version)
+    if sent.any_replica:  # this replica lags, and may never catch up
+        routes.note_missing_replica(partition.id, node, now)
+        return _next_replica(routes, partition, node, sent.tries, now)
+    return sent.tries.again(node, is_immediate=False)  # the node's catalog is older than ours
 
 
 def after_break(routes: Routes, partition: Partition, node: int, tries: RetryCounts, now: float) -> Next:
