@@ -37,8 +37,10 @@ async def _without_retry(request: aiohttp.ClientRequest, send: aiohttp.ClientHan
     """Hide the errors after which aiohttp would repeat a GET or PUT. The server may have executed it."""
     try:
         return await send(request)
-    except (aiohttp.ClientOSError, aiohttp.ServerDisconnectedError) as error:
-        raise aiohttp.ClientConnectionError(getattr(error, "strerror", "") or "it closed the connection") from None
+    except aiohttp.ServerDisconnectedError:
+        raise aiohttp.ClientConnectionError("it closed the connection") from None
+    except aiohttp.ClientOSError as error:
+        raise aiohttp.ClientConnectionError(getattr(error, "strerror", "") or str(error)) from None
 
 
 class HttpSession:
