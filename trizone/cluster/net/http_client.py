@@ -135,7 +135,7 @@ def _reset_if_closing(transport: asyncio.Transport) -> None:
     """Turn the close of a connection into a reset. The server then knows that nobody waits, and gets no more bytes."""
     if not transport.is_closing():  # the answer was complete, and another request may have the connection by now
         return
-    if (opened := transport.get_extra_info("socket")) is not None:
-        with suppress(OSError):  # it is closed already
+    with suppress(OSError, ValueError):  # it is closed already, for which uvloop raises the latter
+        if (opened := transport.get_extra_info("socket")) is not None:
             opened.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
     transport.abort()

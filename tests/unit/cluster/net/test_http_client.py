@@ -71,11 +71,15 @@ async def test_no_cycle_keeps_an_answer(answer):
     assert not garbage
 
 
+@pytest.mark.parametrize("run", [asyncio.run, uvloop.run], ids=["asyncio", "uvloop"])
 @pytest.mark.parametrize("answer", [b"", OK[:20], OK[:-1], CHUNKED, b"SSH-2.0\r\n"])
-async def test_an_incomplete_answer_is_an_error(answer):
-    async with serving(answer, closes=True) as (client, _):
-        with pytest.raises(HttpError, match="no valid answer") as caught:
+def test_an_incomplete_answer_is_an_error(answer, run):
+    async def ask_once():
+        async with serving(answer, closes=True) as (client, _):
             await ask(client)
+
+    with pytest.raises(HttpError, match="no valid answer") as caught:
+        run(ask_once())
     assert not caught.value.past_limit
 
 
