@@ -51,7 +51,7 @@ property: $(READY_TO_DEVELOP)      ## properties over random input
 integration: $(READY_TO_DEVELOP)   ## real processes on this machine
 	tools/test integration $(ARGS)
 
-conformance: $(READY_TO_DEVELOP)   ## boto3 against an endpoint; ARGS="--url URL" for a strict one that runs already
+conformance: $(READY_TO_DEVELOP)   ## boto3 against an endpoint; ARGS="--url URL" for one that runs already
 	tools/test conformance $(ARGS)
 
 test-clients: $(READY_TO_DEVELOP)  ## boto3, AWS CLI, lib-dynamodb, PynamoDB and others, each in an environment of its own
@@ -96,10 +96,9 @@ bench: $(READY_TO_DEVELOP)         ## requests per second, latency and CPU per r
 proto: $(READY_TO_DEVELOP)         ## generate trizone/cluster/wire/ from proto/
 	tools/proto
 
-generated: $(READY_TO_DEVELOP)     ## the tables of commands, settings, strict rules and figures, and the alert rules for Kubernetes, from their sources
+generated: $(READY_TO_DEVELOP)     ## the tables of commands, settings and figures, and the alert rules for Kubernetes, from their sources
 	.venv/bin/python tools/command_table.py
 	.venv/bin/python tools/configuration.py
-	.venv/bin/python tools/strict_rules.py
 	.venv/bin/python tools/kubernetes_rules.py
 	.venv/bin/python -m bench.figures --render
 

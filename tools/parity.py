@@ -94,7 +94,7 @@ def run_suite(directory: Path, paths: list[str]) -> dict[str, Any]:
     """Vitest's report of a run against a cluster of its own."""
     from trizone import Cluster
 
-    with Cluster(strict=True) as cluster, tempfile.TemporaryDirectory() as folder:
+    with Cluster() as cluster, tempfile.TemporaryDirectory() as folder:
         report = Path(folder) / "report.json"
         subprocess.run(
             ["npx", "vitest", "run", *paths, "--reporter=json", f"--outputFile={report}"],

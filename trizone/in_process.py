@@ -88,8 +88,7 @@ class Cluster:
         seed: A folder with the tables that the cluster has after `start` and `reset`.
         encrypt: True encrypts all tables with a temporary key. A path names a file from `trizone key create`.
         dax: Whether to start a cache for DAX clients in `region`.
-        strict: Whether to refuse and page requests as AWS does where Trizone is otherwise more lenient. See
-            docs/using/strict.md. The setting of the same name takes precedence.
+        strict: Has no effect. A cluster always refuses what DynamoDB refuses.
         lazy_partitions: Whether a small partition gets its followers only when a fault or an operator needs them, which
             makes tables and resets cheaper. With False, every write is replicated, as in a cluster of processes.
 
@@ -108,7 +107,7 @@ class Cluster:
         seed: str | os.PathLike[str] | None = None,
         encrypt: bool | str | os.PathLike[str] = False,
         dax: bool = False,
-        strict: bool = False,
+        strict: bool = True,  # noqa: ARG002 - programs written for 0.7.0 pass it
         lazy_partitions: bool = True,
     ) -> None:
         self.regions = (region, *other_regions)
@@ -116,7 +115,7 @@ class Cluster:
             raise ValueError(f"other_regions is a list of different regions, without {region}")
         if auto_admins not in (1, 3):
             raise ValueError("auto-admin has one member or three")
-        settings = without_retired({"strict": strict, **(settings or {})})
+        settings = without_retired(settings or {})
         known = dict.fromkeys(ROUTER_SETTINGS + NODE_SETTINGS + ADMIN_SETTINGS + DAX_SETTINGS)
         if unknown := settings.keys() - known:
             raise ValueError(f"{min(unknown)!r} cannot be set; the settings are {', '.join(known)}")

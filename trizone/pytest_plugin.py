@@ -44,8 +44,7 @@ _OPTIONS = {
     "trizone_ci": "like --trizone, and hide your AWS credentials, and fail if no request arrives",
 }
 _SERVER_OPTIONS = {
-    "trizone_no_strict": "with --trizone, turn the setting strict off, and serve some requests that AWS refuses",
-    "trizone_lenient": "like --trizone-no-strict, and repair table definitions that only moto accepts",
+    "trizone_lenient": "with --trizone, repair table definitions that only moto accepts",
 }
 _CHECK_OPTIONS: dict[str, dict[str, Any]] = {
     "report": {"metavar": "FILE", "help": "write the findings of --trizone-check as JSON"},
@@ -128,7 +127,6 @@ def _redirect_if_asked(config: pytest.Config, arguments: object) -> None:
 
         chosen = {name for name in _SERVER_OPTIONS if getattr(arguments, name, False) or config.getini(name)}
         run = SuiteRun(
-            strict="trizone_no_strict" not in chosen,
             lenient="trizone_lenient" in chosen,
             for_ci="trizone_ci" in enabled,
         )
@@ -142,12 +140,6 @@ def _redirect_if_asked(config: pytest.Config, arguments: object) -> None:
             from trizone.testing.check.plugin.pytest_check import register_check
 
             register_check(config, run, **given)
-
-
-def _is_strict(request: pytest.FixtureRequest) -> bool:
-    """Return whether the run has --trizone with a strict server, which the fixtures' clusters then follow."""
-    suite = request.config.pluginmanager.get_plugin(_SUITE)
-    return suite is not None and bool(suite.is_strict)
 
 
 def _seed(request: pytest.FixtureRequest) -> Path | None:
@@ -186,7 +178,7 @@ def trizone(request: pytest.FixtureRequest) -> Iterator[str]:
     """
     from trizone import Cluster
 
-    with Cluster(seed=_seed(request), strict=_is_strict(request)) as cluster:
+    with Cluster(seed=_seed(request)) as cluster:
         yield cluster.endpoint
 
 
@@ -203,7 +195,7 @@ def trizone_cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
     """
     from trizone import Cluster
 
-    with Cluster(seed=_seed(request), dax="trizone_dax" in request.fixturenames, strict=_is_strict(request)) as cluster:
+    with Cluster(seed=_seed(request), dax="trizone_dax" in request.fixturenames) as cluster:
         yield cluster
 
 

@@ -126,12 +126,11 @@ def install(*, strict: bool = True, lenient: bool = False) -> SuiteServer:
     This is for test runners other than pytest and unittest. Calling it again returns the same server.
 
     Args:
-        strict: Whether the server refuses and pages requests as AWS does. See docs/using/strict.md.
-        lenient: Whether to turn `strict` off, and to repair the table definitions that only moto accepts, as
-            `--trizone-lenient` does.
+        strict: False means the same as `lenient=True`.
+        lenient: Whether to repair the table definitions that only moto accepts, as `--trizone-lenient` does.
     """
     if SuiteRun.current is None:
         atexit.register(refuse_late_calls)  # it runs after `finish`
-        atexit.register(finish, run := SuiteRun(strict=strict, lenient=lenient))
+        atexit.register(finish, run := SuiteRun(lenient=lenient or not strict))
         run.set_endpoint_variables()
     return server()

@@ -20,10 +20,10 @@ __all__ = ["main"]
 def main() -> None:
     """Run the tests that the command line names, and exit as unittest does.
 
-    It takes unittest's arguments, and five more. `--trizone-reset` deletes the tables of each test when it ends.
-    `--trizone-seed FOLDER` also loads that folder's files for each test. `--trizone-no-strict` turns the setting
-    `strict` off, and `--trizone-lenient` also repairs the table definitions that only moto accepts. `--trizone-ci`
-    hides the user's AWS credentials, and fails a run without requests.
+    It takes unittest's arguments, and four more. `--trizone-reset` deletes the tables of each test when it ends.
+    `--trizone-seed FOLDER` also loads that folder's files for each test. `--trizone-lenient` repairs the table
+    definitions that only moto accepts. `--trizone-ci` hides the user's AWS credentials, and fails a run without
+    requests.
 
     Raises:
         SystemExit: Always, with unittest's exit code, or with a message if the seed cannot be used.
@@ -31,13 +31,12 @@ def main() -> None:
     parser = argparse.ArgumentParser("python -m trizone.unittest", add_help=False, allow_abbrev=False)
     parser.add_argument("--trizone-reset", action="store_true", help="delete the tables of each test when it ends")
     parser.add_argument("--trizone-seed", metavar="FOLDER", type=os.path.abspath, help="load its files for each test")
-    parser.add_argument("--trizone-no-strict", action="store_true", help="serve some requests that AWS refuses")
-    parser.add_argument("--trizone-lenient", action="store_true", help="serve or repair some requests that AWS refuses")
+    parser.add_argument("--trizone-lenient", action="store_true", help="repair tables that only moto accepts")
     parser.add_argument("--trizone-ci", action="store_true", help="hide AWS credentials, and fail without requests")
     options, others = parser.parse_known_args()
     if {"-h", "--help"}.intersection(others):
         parser.exit(message=f"{parser.format_help()}\nAll other arguments are those of python -m unittest.\n")
-    run = SuiteRun(strict=not options.trizone_no_strict, lenient=options.trizone_lenient, for_ci=options.trizone_ci)
+    run = SuiteRun(lenient=options.trizone_lenient, for_ci=options.trizone_ci)
     atexit.register(finish, run)
     try:
         run.tables.use_seed(options.trizone_seed or "")

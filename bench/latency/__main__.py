@@ -40,7 +40,8 @@ class LatencyRun:
 
     def round(self, source: Path, seed: int) -> Iterator[tuple[str, Round]]:
         """Run the activities on a new cluster of the checkout `source`."""
-        with started_cluster(shlex.split(self._options.flags), source) as (endpoint, pids, data):
+        flags = ["--set", "export_needs_recovery=false", *shlex.split(self._options.flags)]  # it exports a live table
+        with started_cluster(flags, source) as (endpoint, pids, data):
             endpoint = endpoint.rstrip("/")
             stage = Stage(endpoint, data, self._folder / "input", self._count, self._options.seconds)
             for name, activity in ACTIVITIES.items():

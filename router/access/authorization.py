@@ -28,7 +28,6 @@ from trizone.dynamo.access.condition_keys import RESOURCE_TAG, tag_context
 from trizone.dynamo.access.policy import Statement, Verdict, condition_keys, policy_of, verdict
 from trizone.dynamo.access.readings import in_force
 from trizone.dynamo.errors import ApiError, resource_not_found
-from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.table import Table
 from trizone.router.access.permissions import FINE_GRAINED_KEYS, SEARCH_ACTION, on_item, on_rows
 from trizone.router.core.access_request import AccessRequest, Need
@@ -219,9 +218,7 @@ def _table_statements(account: Account, access: AccessRequest, table: Table | No
     of_stream = attachments_of(table, access.resource).resource_policy if stream_label(access.resource) else ""
     found: tuple[Statement, ...] = ()
     for policy in filter(None, (table.resource_policy, of_stream)):
-        found += _resource_statements(
-            policy, account.name, account.account_id, access.action, access.resource, account.strict_rules
-        )
+        found += _resource_statements(policy, account.name, account.account_id, access.action, access.resource)
     return tuple(each for each in found if not each.resources.inverted) if access.need is Need.OPTIONAL else found
 
 
@@ -240,11 +237,11 @@ def _for_search(statements: Iterable[Statement]) -> tuple[Statement, ...]:
 
 @lru_cache(maxsize=RESOURCE_STATEMENTS_MAX)
 def _resource_statements(
-    document: str, user: str, account_id: str, action: str, resource: str, strict_rules: frozenset[StrictRule]
+    document: str, user: str, account_id: str, action: str, resource: str
 ) -> tuple[Statement, ...]:
     """Return the statements of a resource policy that match this user and action. An unreadable policy denies all."""
     try:
-        policy = in_force(policy_of(document, of_resource=True), strict_rules)
+        policy = in_force(policy_of(document, of_resource=True))
     except ApiError:  # a newer version's policy may contain a Deny
         return policy_of(_DENY_ALL, of_resource=True)
     context = principal_context(user, account_id)

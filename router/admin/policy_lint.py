@@ -1,4 +1,4 @@
-"""Finds the parts of a valid policy that no request can match, or whose meaning depends on `strict`.
+"""Finds the parts of a valid policy that no request can match, or whose meaning has changed.
 
 They get a warning and not an error, because a policy written for AWS may rightly name what Trizone lacks.
 

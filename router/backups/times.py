@@ -14,7 +14,6 @@ from trizone.cluster.archive.periods import Period
 from trizone.cluster.archive.records import ArchivedPeriod, RecoveryWindow
 from trizone.cluster.archive.timeline import DoubtfulTimeError
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.table import Table
 from trizone.formats.manifests import iso_time
 from trizone.router.core.context import RequestContext
@@ -63,8 +62,7 @@ async def export_source(body: dict[str, Any], table: Table, context: RequestCont
         _check_period(wanted["ExportFromTime"], wanted.get("ExportToTime", now), table, context)
         time = wanted.get("ExportToTime")
     of_the_past = wanted is not None or time is not None
-    needs_recovery = context.settings.export_needs_recovery
-    if of_the_past or needs_recovery or StrictRule.EXPORT_WITHOUT_RECOVERY in context.strict_rules:
+    if of_the_past or context.settings.export_needs_recovery:
         _check_enabled(table)
     source, window = None, await recovery_window(table, context)
     if window is not None and (of_the_past or not window.is_interrupted):

@@ -26,7 +26,6 @@ if TYPE_CHECKING:
 
     from trizone.cluster.requests.executor import CallRunner
     from trizone.cluster.runtime.tasks import Tasks
-    from trizone.dynamo.strict import StrictRule
     from trizone.dynamo.table import Table
     from trizone.router.core.catalog import RouterCatalog
     from trizone.router.core.principal import Principal
@@ -60,8 +59,6 @@ class RequestContext(msgspec.Struct, kw_only=True):
     host: str = ""
     """The Host header."""
     settings: RouterSettings
-    strict_rules: frozenset[StrictRule] = frozenset()
-    """The rules that the setting `strict` has turned on."""
     storage: ObjectStorage
     unlock: Unlock
     """Returns the cipher for a table's wrapped keys, to read its encrypted backups."""
@@ -74,7 +71,7 @@ class RequestContext(msgspec.Struct, kw_only=True):
     """The owner of work that outlasts a request."""
     steps: StepRunner
     ignores_index_builds: bool = False
-    """Whether the request has the header that lifts the strict rule on deleting a table with a new index."""
+    """Whether the request has the header that allows deleting a table whose new index is being built."""
     is_large: bool = False
     """Whether the body is so large that other requests are served between the steps of its planning."""
     # Empty for a client's own request. A CloudFormation stack sets it, so that it touches only its own resources.

@@ -4,11 +4,10 @@ ExecuteStatement calls `plan_read`; batches and transactions call `selected_row`
 a list of *ranges*: key conditions, each on one partition key. Without ranges the statement is a scan. *Narrowing* cuts
 a range into the *spans* of row keys, the encoded keys of items, that can match the filter.
 
-DynamoDB divides a statement differently, into *key reads*. They are computed to give its errors and, under the optional
-strict rule `PAGES_OF_TEN_READS`, its pages. The statement then runs `in_key_order`, and its NextToken records that.
+DynamoDB divides a statement differently, into *key reads*. They give its errors and its pages. A
+statement with several runs `in_key_order`, and its NextToken records that.
 """
 
-from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
@@ -19,6 +18,7 @@ from trizone.api.partiql import columns
 from trizone.api.partiql.key_reads import KeyRead, key_reads
 from trizone.api.partiql.next_token import Position, decode_token, encode_token, fingerprint
 from trizone.api.partiql.planning import ReadPlan, item_key, plan_select
+from trizone.api.partiql.read_limits import READS_PER_PAGE, check_reads, plan_in_key_order
 from trizone.api.partiql.schema_checks import (
     check_key_paths,
     check_key_types,
@@ -28,7 +28,6 @@ from trizone.api.partiql.schema_checks import (
 )
 from trizone.api.partiql.spans import Span, Spans
 from trizone.api.partiql.statements import Select
-from trizone.api.partiql.strict_reads import READS_PER_PAGE, check_reads, plan_in_key_order
 from trizone.cluster.cost import item_cost, read_size
 from trizone.cluster.failures import error_of
 from trizone.cluster.key_range import ALL_KEYS
@@ -39,7 +38,6 @@ from trizone.dynamo.expressions.compile import Compiled
 from trizone.dynamo.indexes import projected_names
 from trizone.dynamo.keys import next_key, row_key, validate_key
 from trizone.dynamo.reasons import Reason
-from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import AttributeValue
 from trizone.router.core.consumed import body_of, consumed_member, is_brief
@@ -92,11 +90,11 @@ def _read(
     """Resolve the statement's table or index, its ranges, and the position in its NextToken. Raises ApiError."""
     projection = columns.node_projection(select)
     target = _target(select, body, table, projection, context)
-    rules, token = context.strict_rules, body.get("NextToken")
-    reading, reads = _checked_plan(select, values, target, rules, needs_reads=token is not None)
+    token = body.get("NextToken")
+    reading, reads = _checked_plan(select, values, target)
     if target.index is not None:
         _check_held(select, reading, target)
-    has_short_pages = StrictRule.PAGES_OF_TEN_READS in rules and len(reads) > 1
+    has_short_pages = len(reads) > 1
     start = Position(in_key_order=has_short_pages)
     if token is not None:
         start = decode_token(token, fingerprint(table.id, body["Statement"], values), len(reading.ranges), len(reads))
@@ -114,27 +112,20 @@ def _read(
     return _Read(select, reading, values, target, query, start, ranges_max)
 
 
-def _checked_plan(
-    select: Select,
-    values: list[AttributeValue],
-    target: ReadTarget,
-    rules: AbstractSet[StrictRule],
-    *,
-    needs_reads: bool = False,
-) -> tuple[ReadPlan, list[KeyRead]]:
-    """Return Trizone's plan, and DynamoDB's reads if a rule or the caller needs them. Raises ValidationException."""
+def _checked_plan(select: Select, values: list[AttributeValue], target: ReadTarget) -> tuple[ReadPlan, list[KeyRead]]:
+    """Return Trizone's plan, and DynamoDB's reads. Raises ValidationException."""
     table, keys = target.table, target.keys
     if target.index is None:
-        check_key_paths(select.where, keys, rules)
+        check_key_paths(select.where, keys)
     reading = plan_select(select, values, keys)
     if target.index is not None and reading.ranges:
-        check_key_paths(select.where, keys, rules)
+        check_key_paths(select.where, keys)
     # The first key attribute that is compared with a value of another type, if any.
     wrong = next(filter(None, (mistyped_key(each, values, table) for each in reading.ranges)), {})
-    reads = key_reads(select.where, values, keys) if rules or wrong or needs_reads else []
+    reads = key_reads(select.where, values, keys)
     if reads:  # where DynamoDB scans, a value of the wrong type only matches nothing
         check_key_types(wrong, table)
-        check_reads(reads, values, table, partial(_bounds, target, values), rules)
+        check_reads(reads, values, table, partial(_bounds, target, values))
     return reading, reads
 
 
@@ -287,9 +278,7 @@ def _single_row(select: Select, values: list[AttributeValue], table: Table) -> b
     return row_key(table.keys, table.attribute_types, found[0])
 
 
-def selected_row(
-    select: Select, values: list[AttributeValue], table: Table, rules: AbstractSet[StrictRule]
-) -> bytes | None:
+def selected_row(select: Select, values: list[AttributeValue], table: Table) -> bytes | None:
     """Return the row that a SELECT of a batch or transaction reads, or None if it names no single item.
 
     Raises ValidationException.
@@ -299,7 +288,7 @@ def selected_row(
         return None
     if (key := selected_key(select, values, table.keys)) is None:
         try:
-            _checked_plan(select, values, ReadTarget(table, table), rules)  # errors of the WHERE clause come first
+            _checked_plan(select, values, ReadTarget(table, table))  # errors of the WHERE clause come first
         except ApiError as error:
             raise validation(error.message, Reason.INVALID_STATEMENT) from None
         return None

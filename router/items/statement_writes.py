@@ -4,7 +4,6 @@ ExecuteStatement calls `plan_write`; batches and transactions call `write_of`. `
 parameters, to which it refers by index. A `row` is an item's encoded key.
 """
 
-from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
 from typing import Any
 
@@ -23,7 +22,6 @@ from trizone.dynamo.indexes import check_put_size
 from trizone.dynamo.item import ITEM_SIZE_MAX, item_size, item_too_large
 from trizone.dynamo.keys import key_of, row_key, validate_index_keys, validate_item_key, validate_key
 from trizone.dynamo.reasons import Reason
-from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import AttributeValue, Item, dump
 from trizone.router.core.consumed import body_of, consumed_member
@@ -68,7 +66,7 @@ def plan_write(
     context: RequestContext,
 ) -> Plan:
     """Validate and plan an ExecuteStatement request with a write. Raises ApiError."""
-    write = write_of(statement, values, table, body, context.strict_rules)
+    write = write_of(statement, values, table, body)
 
     def answer(reply: storage_pb2.Reply) -> bytes:
         if reply.HasField("failure"):
@@ -88,7 +86,6 @@ def write_of(
     values: list[AttributeValue],
     table: Table,
     body: dict[str, Any],
-    rules: AbstractSet[StrictRule],
 ) -> StatementWrite:
     """Compile a statement into a write on its table. `body`, the request or batch member, supplies
     ReturnValuesOnConditionCheckFailure. Raises ValidationException.
@@ -105,7 +102,7 @@ def write_of(
             write = _delete(statement, values, table, return_old)
         case Exists():
             where, write = statement.select.where, _check(statement, values, table, return_old)
-    check_key_paths(where, table.keys, rules)
+    check_key_paths(where, table.keys)
     return write
 
 

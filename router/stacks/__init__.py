@@ -7,8 +7,7 @@ Invariants:
 - What cannot be undone comes last (`trizone/api/stacks/stages.py`), and old tables are deleted only after everything
   else has succeeded.
 - A rollback returns to the state that was observed before the change, and never deletes a table that it has adopted.
-- Only one stack may delete a table, also while another takes it over from a nested stack
-  (`trizone/api/stacks/takeover.py`).
+- Only one stack may delete a table.
 - Nobody resumes an interrupted operation. The next one plans from the stack's records.
 
 Read `deployment.py` first, then `operation.py`.

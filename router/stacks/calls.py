@@ -79,7 +79,7 @@ class StackCalls:
         has_kinesis = bool(context.settings.kinesis_endpoint)
         place = (context.region, context.account_id, context.catalog.regions)
         stack = (self._stack_name, tags or {}, self.adoption)
-        return Site(context.catalog.topology, *place, has_kinesis, self._dry_run, *stack, context.strict_rules)
+        return Site(context.catalog.topology, *place, has_kinesis, self._dry_run, *stack)
 
     async def confirm(self) -> None:
         """Get the newest catalog. In an old one, a table that exists could seem to be gone."""

@@ -7,7 +7,7 @@ stage before any enters the next, and what cannot be undone comes last.
 
 A resource's record has its wanted `definition`, and in `earlier` those that may still be partly in effect. A *decision*
 pairs that record with the `old` one, and says whether the resource must be created (`is_new`). To *adopt* is to make an
-existing resource part of the stack, perhaps from another stack's nested stack (`adoption.nested`). A *mapping* sends a
+existing resource part of the stack. A *mapping* sends a
 stream to a function; *rewinding* replaces it by one that reads from the start. A *site* is a snapshot of the cluster.
 """
 
@@ -18,7 +18,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from trizone.api.scaling.names import derived_id
-from trizone.api.stacks.mapping_provider import live_options, rewound_mapping
+from trizone.api.stacks.mapping_provider import live_options
 from trizone.api.stacks.model import (
     REVIEW,
     TABLE_TYPES,
@@ -40,7 +40,6 @@ from trizone.api.stacks.planning import (
 )
 from trizone.api.stacks.stages import IRREVERSIBLE, Stage
 from trizone.api.stacks.table_provider import FUTURE_LABEL, awaits_stream, own_table, succeeding_destination
-from trizone.api.stacks.takeover import taken_parts
 from trizone.formats.templates.kinds import MAPPING, REPLICA
 from trizone.formats.templates.stack import StackTemplate
 from trizone.router.stacks.calls import run_in_thread
@@ -67,8 +66,7 @@ class StackDeployment:
     """One creation or update of a stack.
 
     Nothing that existed before is deleted until everything else has succeeded, so a rollback loses no items. The
-    exceptions are a scaling policy that `collides` with its replacement and a rewound mapping, which a rollback makes
-    again.
+    exception is a scaling policy that `collides` with its replacement, which a rollback makes again.
     """
 
     def __init__(self, operation: StackOperation, order: DeploymentOrder) -> None:
@@ -80,7 +78,6 @@ class StackDeployment:
         self._before: dict[str, Definition] = {}  # by logical id: how each of them was, if it existed
         self._waiting: list[StackResource] = []  # those that need a stream which the stage STREAMS enables
         self._rerouted: set[str] = set()  # the logical ids of tables whose active Kinesis destination is replaced
-        self._rewound: dict[str, Definition] = {}  # by UUID: the options of the mappings that `_rewind` has deleted
         self._lasting: list[str] = []  # a sentence on each change that was made and cannot be undone
 
     async def begin(self) -> bool:
@@ -129,34 +126,7 @@ class StackDeployment:
             if stage is Stage.STREAMS:
                 await self._catch_up()
         for each in self._decisions:
-            await self._rewind(each.resource)
-        if self._calls.adoption.nested:
-            await self._take_over()
-        for each in self._decisions:
             self._complete(each.resource)
-
-    async def _rewind(self, new: StackResource) -> None:
-        """Create a mapping whose predecessor must go first. This follows all stages, because its position is lost."""
-        if (old := rewound_mapping(self._stack, new, self._calls.site())) is None:
-            return
-        options = live_options(old, self._calls.site())
-        await self._operation.remove(old)
-        self._rewound[old.fixed_id] = options
-        self._lasting.append(f"{new.logical_id}: The mapping has lost its position, and gets all records again.")
-        await self._run_stage(new, Stage.MAPPINGS)
-
-    async def _take_over(self) -> None:
-        """Make the parents forget what this stack has adopted from their nested stacks."""
-        site = self._calls.site()
-        template = self._order.template
-        resources = {name: self._stack.resources[name] for name in template.resources}
-        outputs = await run_in_thread(partial(outputs_of, template, values_of(resources, site)))
-        for parts in taken_parts(site, resources.values(), [each.export for each in outputs]):
-            await self._operation.take_over(parts)
-        for each in resources.values():
-            if each.is_adopting and not PROVIDERS[each.type].exists(each, self._calls.site()):
-                self._operation.report("IMPORT_FAILED", f"{each.physical_id} was deleted meanwhile.", each)
-                raise StepFailedError(each)
 
     async def _check_last_stages(self) -> None:
         """Raise StepFailedError for a missing permission, a protected replica or an unusable Kinesis stream.
@@ -248,8 +218,6 @@ class StackDeployment:
         """Run one stage for a resource and its replicas, and note the irreversible changes that it has made."""
         if resource.type == REPLICA and not is_undoing and resource in self._waiting:
             return
-        if stage is Stage.MAPPINGS and rewound_mapping(self._stack, resource, self._calls.site()):
-            return  # `_rewind` runs it
         operation, provider = self._operation, PROVIDERS[resource.type]
         before = None if is_undoing else self._before.get(resource.logical_id)
         verb, steps = _verb(resource), provider.steps(resource, stage)
@@ -356,26 +324,11 @@ class StackDeployment:
             await self._restore(resource)
             self._stack.resources[old.logical_id] = old
             self._operation.report("UPDATE_COMPLETE", "", old)
-        elif old.fixed_id in self._rewound:
-            await self._undo_rewind(old)
         elif PROVIDERS[old.type].collides(old.definition, resource.definition):
             await self._converge(old)
             self._complete(old)
         else:
             self._operation.report("UPDATE_COMPLETE", "", old)
-
-    async def _undo_rewind(self, old: StackResource) -> None:
-        """Create a deleted mapping again. It begins at the start of its stream, so that no waiting record is lost."""
-        declared = old.definition
-        from_start = declared | self._rewound[old.fixed_id] | {"StartingPosition": "TRIM_HORIZON"}
-        old.definition = from_start
-        await self._converge(old)
-        # Now restore the StartingPosition that the mapping shows, which does not move its real position.
-        old.earlier = [from_start]
-        old.definition = from_start | {"StartingPosition": declared["StartingPosition"]}
-        await self._converge(old)
-        old.definition = declared
-        self._complete(old)
 
     async def _restore(self, resource: StackResource) -> None:
         """Give a resource the settings that it had before this deployment, whoever had made them."""

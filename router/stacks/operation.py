@@ -20,12 +20,11 @@ from trizone.api.stacks.adoption import check_unowned
 from trizone.api.stacks.losses import ItemGuard, TableLoss, losses_by_deletion
 from trizone.api.stacks.model import INTERRUPTED, LEASE_S, TABLE_TYPES, PropertyError, Stack, StackResource, is_same
 from trizone.api.stacks.planning import PROVIDERS, obsolete
-from trizone.api.stacks.provider import NestedParts, Step
+from trizone.api.stacks.provider import Step
 from trizone.api.stacks.store import StackStore
 from trizone.api.stacks.table_provider import PROTECTED, own_table, unprotect, without_replicas_and_scaling
-from trizone.api.stacks.takeover import forget_parts, taken_parts
 from trizone.cluster.runtime.tasks import start, stop
-from trizone.dynamo.errors import ApiError, resource_in_use
+from trizone.dynamo.errors import ApiError
 from trizone.formats.templates.kinds import MAPPING
 from trizone.formats.templates.stack import StackTemplate, TemplateError
 from trizone.router.stacks.calls import StackCalls
@@ -114,27 +113,11 @@ class StackOperation:
     async def claim(self, table: StackResource) -> None:
         """Store the record of a table that is being adopted, and raise PropertyError if another stack has one too.
 
-        Each stack writes before it reads, so of two that adopt a table at once, at least one sees the other. The
-        parent from which it is taken over does not count.
+        Each stack writes before it reads, so of two that adopt a table at once, at least one sees the other.
         """
         await self.save()
-        parents = [each.parent for each in taken_parts(self.calls.site(), [table])]
-        owners = await self.calls.with_retries(partial(self._store.table_owners, self.stack.name, *parents))
+        owners = await self.calls.with_retries(partial(self._store.table_owners, self.stack.name))
         check_unowned(table.physical_id, table.fixed_id, owners)
-
-    async def take_over(self, parts: NestedParts) -> None:
-        """Make another stack forget these parts, once no operation runs on it. Raises ApiError."""
-
-        async def change_parent() -> None:
-            if (parent := await self._store.get(parts.parent)) is None:
-                return
-            forget_parts(parent, parts, self.stack.name, self._clock.wall())
-            if parent.is_busy or not await self._store.save(parent):
-                raise resource_in_use(f"Another operation runs on the stack {parent.name}.")
-
-        await self.save()
-        await self.calls.with_retries(change_parent)
-        await self.calls.with_retries(self.calls.confirm)
 
     def replicas(self, resource: StackResource) -> OtherReplicas:
         """The resource's replicas in other regions; most have none."""

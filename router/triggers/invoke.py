@@ -4,7 +4,6 @@ A trigger's consumer hands each batch of stream records to its *sink*. The outco
 for a failure that uses up one of the batch's attempts, or `NotCalled` for one that is retried without counting.
 """
 
-import logging
 import re
 from typing import Any, Final
 from urllib.parse import quote
@@ -15,7 +14,6 @@ from trizone.cluster.net.aws_client import AwsClient, emulator_key
 from trizone.cluster.net.http_client import HttpAnswer, HttpError
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.settings import RouterSettings
-from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.triggers.batches import NotCalled, Outcome, Raised, RecordBatch, Returned
 
 CALL_TIMEOUT_S: Final = 5_400.0
@@ -26,14 +24,12 @@ TEXT_LENGTH_MAX: Final = 500
 _HEADERS: Final = {"content-type": "application/json", "x-amz-invocation-type": "RequestResponse"}
 _TIMED_OUT = re.compile(rb"Task timed out after [\d.]+ seconds")
 _EMPTY: Final = "lambda_endpoint answered 200 without a result, as sam local does when a function times out"
-_log = logging.getLogger(__name__)
 
 
 class InvokeSink:
     """The sink of one mapping. Its connections are its own, so a function that hangs holds up no other."""
 
-    def __init__(self, settings: RouterSettings, clock: Clock, strict_rules: frozenset[StrictRule]) -> None:
-        self._fails_empty, self._has_warned = StrictRule.EMPTY_INVOKE_RESPONSE in strict_rules, False
+    def __init__(self, settings: RouterSettings, clock: Clock) -> None:
         key = emulator_key(
             settings.trigger_access_key_id, settings.trigger_secret_access_key, settings.region, "lambda"
         )
@@ -50,13 +46,7 @@ class InvokeSink:
             return Raised(str(error)) if error.past_limit else NotCalled(str(error))
         outcome = judge(answer)
         if isinstance(outcome, Returned) and _is_empty(answer):
-            if self._fails_empty:
-                return Raised(_EMPTY, outcome.request_id)
-            if not self._has_warned:
-                self._has_warned = True
-                _log.warning(
-                    "%s; for %s this counts as success, unless strict is set", _EMPTY, batch.mapping.function_name
-                )
+            return Raised(_EMPTY, outcome.request_id)
         return outcome
 
     async def aclose(self) -> None:

@@ -77,7 +77,7 @@ class RouterTriggers:
         if self._settings.lambda_endpoint:
             from trizone.router.triggers.invoke import InvokeSink
 
-            self.deliver(lambda: InvokeSink(self._settings, self._requests.clock, self._requests.strict_rules))
+            self.deliver(lambda: InvokeSink(self._settings, self._requests.clock))
         if self._settings.kinesis_endpoint:
             self._deliver_to_kinesis()
 

@@ -1,7 +1,7 @@
 """The endpoint under test, a client for it, and tables that all tests share: each test uses random keys in them.
 
-`pytest tests/conformance --url URL` tests whatever answers there, DynamoDB itself included; without it a strict
-cluster is started inside this process. A Trizone at that URL needs the setting `strict`.
+`pytest tests/conformance --url URL` tests whatever answers there, DynamoDB itself included; without it a
+cluster is started inside this process.
 
 That cluster has three replicas of each partition. The extended tier repeats the tests with lazy partitions.
 """
@@ -33,7 +33,7 @@ def url(request: pytest.FixtureRequest) -> Iterator[str]:
     if given:
         yield given.rstrip("/")
         return
-    with Cluster(strict=True, lazy_partitions=request.param == "lazy") as cluster:
+    with Cluster(lazy_partitions=request.param == "lazy") as cluster:
         yield cluster.endpoint
 
 

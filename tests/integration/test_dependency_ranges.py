@@ -24,7 +24,7 @@ def check_versions(resolution, folder):
     print(run(*install, "--resolution", resolution, "--only-binary=:all:", "-r", "pyproject.toml", cwd=source))
     run(*install, "--constraint", "constraints.txt", *TEST_TOOLS, cwd=source)
     run(*install, "--no-deps", ".", cwd=source)
-    command = [python, "-m", "trizone", "up", "--ephemeral", "--port", "0", "--set", "strict=true"]
+    command = [python, "-m", "trizone", "up", "--ephemeral", "--port", "0"]
     with subprocess.Popen(command, cwd=folder, stdout=subprocess.PIPE, text=True) as up:
         try:
             url = next(line for line in up.stdout if "is ready at" in line).split()[4]

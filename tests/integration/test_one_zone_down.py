@@ -17,7 +17,7 @@ SUITE = Path(__file__).parents[1] / "conformance"
 @pytest.mark.slow
 def test_conformance_on_two_zones_and_three_replicas_after_the_return(tmp_path):
     data = tmp_path / "data"
-    with running("--data", str(data), "--port", "0", "--set", "strict=true") as up:
+    with running("--data", str(data), "--port", "0") as up:
         endpoint = up.endpoint()
         killed = finished("fault", "add", "kill", "--node", "us-east-1a-1", "--data", str(data))
         assert killed.returncode == 0, killed.stderr

@@ -11,6 +11,7 @@ import boto3
 import pytest
 
 from tests.integration.backups.transfers import ended, items, new_table
+from tests.support.endpoint import LIVE_EXPORTS
 from tests.support.waiting import eventually_async
 from trizone import Cluster
 from trizone.cluster.net.memory_transport import MemoryNetwork
@@ -155,7 +156,7 @@ def test_a_job_a_link_and_a_tables_archiver_finish_their_work(tmp_path, monkeypa
     for name in loops.values():
         fail_once(monkeypatch, name)
     (tmp_path / "buckets/mine").mkdir(parents=True)
-    with Cluster(settings={"archive": tmp_path.as_uri()}, other_regions=["eu-west-1"]) as cluster:
+    with Cluster(settings={"archive": tmp_path.as_uri(), **LIVE_EXPORTS}, other_regions=["eu-west-1"]) as cluster:
         home, away = (cluster.client(region=region) for region in cluster.regions)
         arn = new_table(home, 1)
         table = arn.rpartition("/")[2]

@@ -19,6 +19,8 @@ type Client = Any  # boto3 makes its clients' classes while it runs
 type Item = dict[str, Any]
 
 VALIDATION = "ValidationException"
+LIVE_EXPORTS = {"export_needs_recovery": False}
+"""The setting under which a table without point-in-time recovery is exported."""
 SERIALIZATION = "SerializationException"
 
 

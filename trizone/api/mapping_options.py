@@ -102,8 +102,6 @@ def with_options(mapping: EventSourceMapping, body: Body, arns: Arns) -> EventSo
     fields = {field: body[member] for member, field in (_FIELDS | {"Enabled": "enabled"}).items() if member in body}
     if "FunctionName" in body:
         fields["function_arn"] = function_arn(body["FunctionName"], arns)
-    if "StartingPosition" in body:
-        fields["starting_position"] = body["StartingPosition"]
     if "FunctionResponseTypes" in body:
         fields["reports_item_failures"] = bool(body["FunctionResponseTypes"])
     if "FilterCriteria" in body:

@@ -164,7 +164,7 @@ def _sections(status: Status) -> dict[str, tuple[Sequence[str], bool]]:
         ARCHIVE: (_describe_archive(status), status.archive is not None),
         ENCRYPTION: (_describe_encryption(status), status.encryption is not None),
         UNENFORCED_POLICIES: (["policies that are not enforced as they are written:"], False),
-        AMBIGUOUS_POLICIES: (["policies whose meaning depends on the setting strict:"], False),
+        AMBIGUOUS_POLICIES: (["policies whose meaning has changed:"], False),
     }
 
 

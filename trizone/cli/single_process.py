@@ -14,8 +14,8 @@ import uvloop
 
 from trizone.cli.stacks.commands import template_argv
 from trizone.cli.stacks.seeds import wants_seeds
-from trizone.cluster.configuration import with_values
-from trizone.cluster.settings import RouterSettings, SettingsError
+from trizone.cluster.configuration import parse_switch
+from trizone.cluster.settings import SettingsError
 from trizone.errors import CommandError
 from trizone.operator_tools.launcher.options import UpOptions
 from trizone.testing.server.options import ServerOptions
@@ -64,23 +64,21 @@ def run_with_server(arguments: argparse.Namespace, command: list[str]) -> int:
         raise CommandError("Name the command, as in: trizone run -- npm test")
     up = UpOptions(DATA_DEFAULT, arguments.port, stack=tuple(template_argv(arguments)), seed=arguments.seed)
     # Defaults that the user's --set overrides. GET / answers 400, as DynamoDB Local does.
-    strict = "false" if arguments.lenient else _strict_by_default()
-    arguments.set = [("root_status", "400"), ("strict", strict), *arguments.set]
+    arguments.set = [("root_status", "400"), *arguments.set]
     region = arguments.region or os.environ.get("AWS_REGION") or region_in(os.environ)
-    options = _options(arguments, region, repairs=arguments.lenient)
+    options = _options(arguments, region, repairs=arguments.lenient or _has_strict_off(dict(arguments.set)))
     if arguments.check:
         return _check(arguments, command, up, options)
     return int(uvloop.run(run_program(command, up, options, needs_requests=arguments.ci)))
 
 
-def _strict_by_default() -> str:
-    """Return the value of TRIZONE_STRICT, or else "true". Raises CommandError."""
-    text = os.environ.get("TRIZONE_STRICT") or "true"
+def _has_strict_off(settings: dict[str, str]) -> bool:
+    """Return whether `--set strict=false` or TRIZONE_STRICT asks for what --lenient does. Raises CommandError."""
+    text = settings.get("strict") or os.environ.get("TRIZONE_STRICT") or "true"
     try:
-        with_values(RouterSettings(cluster_id="-"), {"strict": text})
+        return not parse_switch(text, "strict" if "strict" in settings else "TRIZONE_STRICT")
     except SettingsError as error:
         raise CommandError(str(error)) from None
-    return text
 
 
 def _check(arguments: argparse.Namespace, command: list[str], up: UpOptions, options: ServerOptions) -> int:

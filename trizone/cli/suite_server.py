@@ -1,6 +1,6 @@
 """Runs the test server of `pytest --trizone`, in a child process of the test run.
 
-Usage: python -m trizone.cli.suite_server PORT_DESCRIPTOR CONTROL_DESCRIPTOR STRICT REPAIRS
+Usage: python -m trizone.cli.suite_server PORT_DESCRIPTOR CONTROL_DESCRIPTOR REPAIRS
 
 The descriptors are inherited sockets: the server's endpoint, and the pytest plugin's control channel.
 """
@@ -22,5 +22,5 @@ if __name__ == "__main__":
     die_with_parent()
     port = socket.socket(fileno=int(sys.argv[1]))
     control = socket.socket(fileno=int(sys.argv[2]))
-    uvloop.run(serve_suite(port, control, strict=sys.argv[3], repairs=sys.argv[4] == "true"))
+    uvloop.run(serve_suite(port, control, repairs=sys.argv[3] == "true"))
     os._exit(0)  # the test run waits for this, and the data is already removed

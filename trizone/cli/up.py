@@ -95,7 +95,7 @@ def define_run(run: Parser) -> None:
     run.add_argument(
         "--lenient",
         action="store_true",
-        help="turn the setting strict off, and repair table definitions that only moto accepts",
+        help="repair table definitions that only moto accepts",
     )
     run.add_argument(
         "--check",

@@ -145,6 +145,14 @@ def _from_environment[S: Settings](
             yield f"The environment variable {variable}", {name: _value(text, own[name], variable)}
 
 
+def parse_switch(text: str, name: str) -> bool:
+    """Parse a Boolean as it is written in the environment. `name` is for the error. Raises SettingsError."""
+    try:
+        return bool(_value(text, bool, name))
+    except SettingsError:
+        raise SettingsError(f"{name} has a wrong value: expected true or false.") from None
+
+
 def _names_in_environment(kind: type[Settings]) -> dict[str, str]:
     """Return the settings of `kind`, by the names that the environment has for them."""
     renamed = _ROUTER_NAMES if issubclass(kind, RouterSettings) else {}

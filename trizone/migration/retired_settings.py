@@ -5,7 +5,9 @@ from collections.abc import Mapping
 from functools import cache
 from typing import Final
 
-RETIRED: Final[dict[str, str]] = {}
+RETIRED: Final[dict[str, str]] = {
+    "strict": "Trizone always refuses what DynamoDB refuses",
+}
 """What holds instead, by the setting's name. A name here is never used for another setting."""
 
 _log = logging.getLogger(__name__)

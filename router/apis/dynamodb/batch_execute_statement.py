@@ -60,7 +60,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
 def _plan(body: dict[str, Any], context: RequestContext) -> Steps[Plan]:
     check_total_tokens(member["Statement"] for member in body["Statements"])
-    members = yield from map_steps(lambda member: _parsed(member, context), body["Statements"])
+    members = yield from map_steps(_parsed, body["Statements"])
     kinds = {is_read(member.statement) for member in members if member.statement is not None}
     if len(kinds) > 1:
         raise validation("Read and write requests together in the same batch is not supported.")
@@ -75,10 +75,10 @@ def _plan(body: dict[str, Any], context: RequestContext) -> Steps[Plan]:
     return Work(run)
 
 
-def _parsed(body: dict[str, Any], context: RequestContext) -> _Member:
+def _parsed(body: dict[str, Any]) -> _Member:
     member = _Member(body)
     try:
-        parsed = parse(body["Statement"], context.strict_rules)
+        parsed = parse(body["Statement"])
         if isinstance(parsed.statement, Exists):
             raise validation(EXISTS_ALONE)
         member.statement = parsed.statement
@@ -129,14 +129,14 @@ def _prepare(member: _Member, context: RequestContext, index: int) -> None:
         if isinstance(member.statement, Select):
             member.call = _get(member, member.statement, member.table, context)
         else:
-            member.write = write_of(member.statement, member.values, member.table, member.body, context.strict_rules)
+            member.write = write_of(member.statement, member.values, member.table, member.body)
             member.call = member.write.call(context, index)
     except ApiError as error:
         member.error = error.detached()
 
 
 def _get(member: _Member, select: Select, table: Table, context: RequestContext) -> Call:
-    row = selected_row(select, member.values, table, context.strict_rules)
+    row = selected_row(select, member.values, table)
     if row is None:
         raise validation(_NO_KEY)
     get = storage_pb2.Get(key=row, consistent=member.consistent, projection=projection_of(select))

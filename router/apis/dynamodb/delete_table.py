@@ -7,7 +7,6 @@ from trizone.api.tables.replicas import leaving, other_replicas_of
 from trizone.api.tables.table_description import describe_deleted
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.dynamo.errors import resource_in_use, table_not_found, validation
-from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.table import Table
 from trizone.router.access.table_permissions import on_table_deletion
 from trizone.router.apis.dynamodb.describe_table import counts
@@ -31,7 +30,7 @@ async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any
     if not context.catalog.key_refusal(table):
         check_table_deletable(table, context.catalog.topology, context.clock.wall())
         is_own_request = context.fixed_id or context.ignores_index_builds
-        if StrictRule.DELETION_DURING_INDEX_BUILD in context.strict_rules and not is_own_request:
+        if not is_own_request:
             check_global_indexes_built(table, context.catalog.topology, context.clock.wall())
     check_deletable(table)
     if table.deletion_protection:

@@ -14,7 +14,6 @@ from trizone.cluster.requests.call import PartitionSplitError
 from trizone.cluster.requests.fan_out import fan_out
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.table import Table
 from trizone.router.backups.lookup import restore_summary
 from trizone.router.core.context import RequestContext
@@ -56,9 +55,9 @@ async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any
 
 
 async def _settled_table(name: str, context: RequestContext) -> Table:
-    """Find the table. A strict cluster shows a new index as ACTIVE only once that no longer prevents a DeleteTable."""
+    """Find the table. A new index is shown as ACTIVE only once that no longer prevents a DeleteTable."""
     table = await find_table(name, context, restoring=True)
-    if StrictRule.DELETION_DURING_INDEX_BUILD not in context.strict_rules or context.fixed_id:
+    if context.fixed_id:
         return table
     if left_s := build_left_s(table, context.catalog.topology, context.clock.wall()):
         await asyncio.sleep(left_s + CLOCK_MARGIN_S)

@@ -19,7 +19,7 @@ from trizone.router.items.tables import with_table
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     """Validate and plan an ExecuteStatement request. Raises ApiError."""
-    parsed = parse(body["Statement"], context.strict_rules)
+    parsed = parse(body["Statement"])
     statement = parsed.statement
     if isinstance(statement, Exists):
         raise validation(EXISTS_ALONE)

@@ -64,7 +64,7 @@ def _plan(body: dict[str, Any], context: RequestContext) -> Steps[Plan]:
     check_total_tokens(member["Statement"] for member in bodies)
     parsed = []
     for index, member in enumerate(bodies):
-        parsed.append(_parsed(index, member["Statement"], context))
+        parsed.append(_parsed(index, member["Statement"]))
         yield
     if len({is_read(each.statement) for each in parsed}) > 1:
         raise validation("ExecuteTransaction API does not support both read and write operations in the same request.")
@@ -94,9 +94,9 @@ def _find_tables(statements: Sequence[_Statement], context: RequestContext) -> d
     return {each.table: context.catalog.table(each.table) for each in statements}
 
 
-def _parsed(index: int, text: str, context: RequestContext) -> Parsed:
+def _parsed(index: int, text: str) -> Parsed:
     try:
-        parsed = parse(text, context.strict_rules)
+        parsed = parse(text)
     except ApiError as error:
         raise _of_statement(index, error.message) from None
     match parsed.statement:
@@ -124,7 +124,7 @@ def _plan_reads(
     invalid: Invalid = {}
     for index, each in enumerate(statements):
         try:
-            reads.append(_read(index, selects[index], each.values, tables[each.table], context))
+            reads.append(_read(index, selects[index], each.values, tables[each.table]))
         except ApiError as error:
             _sort_out(index, error, invalid)
         yield
@@ -141,8 +141,8 @@ def _plan_reads(
     return Work(run)
 
 
-def _read(index: int, select: Select, values: list[AttributeValue], table: Table, context: RequestContext) -> Read:
-    row = selected_row(select, values, table, context.strict_rules)
+def _read(index: int, select: Select, values: list[AttributeValue], table: Table) -> Read:
+    row = selected_row(select, values, table)
     if row is None:
         raise validation(_NO_READ_KEY, Reason.INVALID_STATEMENT)
     return Read(index, table, row, projection_of(select))
@@ -158,7 +158,7 @@ def _plan_writes(
     invalid: Invalid = {}
     for index, each in enumerate(statements):
         try:
-            writes[index] = _write(each, tables[each.table], context)
+            writes[index] = _write(each, tables[each.table])
         except ApiError as error:
             _sort_out(index, error, invalid)
         yield
@@ -186,11 +186,11 @@ def _plan_writes(
     return Work(run)
 
 
-def _write(each: _Statement, table: Table, context: RequestContext) -> StatementWrite:
+def _write(each: _Statement, table: Table) -> StatementWrite:
     """Compile a member. An UPDATE or DELETE without its whole key cancels the transaction, like a wrong Key."""
     assert not isinstance(each.statement, Select)
     try:
-        return write_of(each.statement, each.values, table, each.body, context.strict_rules)
+        return write_of(each.statement, each.values, table, each.body)
     except ApiError as error:
         if error.reason is Reason.INVALID_STATEMENT and isinstance(each.statement, Update | Delete):
             raise validation("The provided key element does not match the schema") from None

@@ -1,7 +1,4 @@
-"""StartBulkPutItems: starts a background job that writes the items in a bucket's files to an existing table.
-
-A `StrictRule` is a restriction of DynamoDB that Trizone enforces only with the setting `strict`.
-"""
+"""StartBulkPutItems: starts a background job that writes the items in a bucket's files to an existing table."""
 
 from typing import Any
 
@@ -9,7 +6,6 @@ import orjson
 
 from trizone.api.shapes.errors import constraint_message, constraints_failed
 from trizone.dynamo.errors import token_mismatch, validation
-from trizone.dynamo.strict import StrictRule
 from trizone.router.access.permissions import on_bulk_put
 from trizone.router.core.api import OperationSpec
 from trizone.router.core.context import RequestContext
@@ -23,12 +19,11 @@ from trizone.router.transfers.transfer import BULK_PUT, Transfer
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     """Validate the request and start its job."""
-    output, rules = body["OutputS3Configuration"], context.strict_rules
-    if "ClientToken" not in body and StrictRule.BULK_PUT_WITHOUT_TOKEN in rules:
+    output = body["OutputS3Configuration"]
+    if "ClientToken" not in body:
         raise constraints_failed([constraint_message(None, "clientToken", "Member must not be null")])
     check_output(output, "S3KeyPrefix")
-    lacks_key = output.get("S3SseAlgorithm") == "KMS" and "S3SseKmsKeyId" not in output
-    if lacks_key and StrictRule.BULK_PUT_WITHOUT_KMS_KEY in rules:
+    if output.get("S3SseAlgorithm") == "KMS" and "S3SseKmsKeyId" not in output:
         raise validation("Invalid Request: S3SseKmsKeyId cannot be empty")
 
     async def run() -> bytes:

@@ -21,7 +21,6 @@ from trizone.api.tables.update_rules import changes_in, check_changes, with_clas
 from trizone.api.tables.warm_throughput import show_warming, with_requested_units, with_warm_throughput_kept
 from trizone.dynamo.errors import validation
 from trizone.dynamo.scaling import find_target, without_orphaned_targets
-from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.table import ScalingDimension, Table, Throughput
 from trizone.dynamo.throughput_changes import changed_throughput, switches_with
 from trizone.router.access.table_permissions import on_table_update
@@ -118,18 +117,18 @@ def changed_table(table: Table, body: dict[str, Any], context: RequestContext) -
             changes["replica_keys"] = table.replica_keys | {table.region: changes["sse_key"]}
     changed = msgspec.structs.replace(table, **changes)
     if not context.fixed_id:  # a stack's requests are Trizone's own, and follow another order than CloudFormation's
-        _check_replica_rules(table, body, context.strict_rules)
+        _check_replica_rules(table, body)
     changed = with_regions(changed, body, context)
     return with_shared_changes(before, changed, now)
 
 
-def _check_replica_rules(table: Table, body: dict[str, Any], rules: frozenset[StrictRule]) -> None:
-    """Raise ApiError if the replica updates break a strict rule. The texts are from reports to Terraform's provider."""
+def _check_replica_rules(table: Table, body: dict[str, Any]) -> None:
+    """Raise ApiError for replica updates that AWS refuses. The texts are from reports to Terraform's provider."""
     created, deleted = regions_in(body, "ReplicaUpdates", "Create"), regions_in(body, "ReplicaUpdates", "Delete")
     is_strong = table.journal is not None or creates_strong_table(body)
-    if len(created) + len(deleted) > 1 and not is_strong and StrictRule.SEVERAL_REPLICAS in rules:
+    if len(created) + len(deleted) > 1 and not is_strong:
         raise validation("Update table operation with more than one create or delete replica actions not allowed")
-    if created and table.billing == "PROVISIONED" and StrictRule.REPLICA_WITHOUT_AUTO_SCALING in rules:
+    if created and table.billing == "PROVISIONED":
         for index in ("", *(each.name for each in table.global_indexes)):
             target = find_target(table, ScalingDimension("Write", index))
             if target is None or target.policy is None:

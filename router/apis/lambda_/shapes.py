@@ -25,7 +25,7 @@ _INPUTS: Final = {
     ),
     "ListEventSourceMappings": _structure("EventSourceArn", "FunctionName", "Marker", "MaxItems"),
     "GetEventSourceMapping": _structure("UUID"),
-    "UpdateEventSourceMapping": _structure("UUID", *_OPTIONS, "StartingPosition"),
+    "UpdateEventSourceMapping": _structure("UUID", *_OPTIONS),
     "DeleteEventSourceMapping": _structure("UUID"),
     "GetEventSourceMappingStatus": _structure("UUID"),
     "ListEventSourceMappingFailures": _structure("UUID", "Marker", "MaxItems"),
@@ -77,8 +77,6 @@ REFUSED: Final = {
     "MetricsConfig": "Trizone has no CloudWatch; its own metrics are always on.",
 }
 """Lambda's other members, and why each is refused."""
-_ONLY_FOR_STACKS: Final = ("UpdateEventSourceMapping", "StartingPosition")
-"""Lambda lacks this member. A stack sends it to change what a mapping shows, which moves no checkpoint."""
 
 
 def check_members(shape: str, value: object) -> None:
@@ -92,7 +90,7 @@ def check_members(shape: str, value: object) -> None:
             check_members(entry["member"], each)
     elif "members" in entry and isinstance(value, dict):
         for name, content in value.items():
-            if name in entry["members"] and (shape, name) != _ONLY_FOR_STACKS:
+            if name in entry["members"]:
                 check_members(name, content)
             elif content is not None and not (name in REFUSED and _turns_off(content)):
                 reason = REFUSED.get(name, f"{shape} has no such member in Trizone.")

@@ -13,7 +13,6 @@ from trizone.api.scaling.settings import CONFIGURATION, describe_configuration
 from trizone.cluster.catalog.scaling_activities import ACTIVITIES, LEFT_TARGETS, ScalingActivity, activities_id
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.scaling import targets_in
-from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.table import ScalableTarget, ScheduledAction
 from trizone.router.apis.scaling.protocol import ResourceError
 from trizone.router.core.context import RequestContext
@@ -81,8 +80,7 @@ async def describe_policies(body: Body, context: RequestContext) -> Body:
         for each in _selected(body, context)
         if (policy := each.target.policy) and (not wanted or policy.name in wanted)
     }
-    size = POLICIES_PAGE if StrictRule.PAGES_OF_TEN_POLICIES in context.strict_rules else PAGE_MAX
-    keys, rest = _page(found, {"MaxResults": size} | body)
+    keys, rest = _page(found, {"MaxResults": POLICIES_PAGE} | body)
     policies = []
     for each, policy in (found[key] for key in keys):
         metric = {"PredefinedMetricType": names.metric_name(each.target.dimension)}
@@ -204,7 +202,7 @@ def _registered(context: RequestContext) -> Iterator[RegisteredTarget]:
 
 def _selected(body: Body, context: RequestContext) -> Iterator[RegisteredTarget]:
     resources = {body["ResourceId"]} if "ResourceId" in body else set(body.get("ResourceIds", ()))
-    if "ScalableDimension" in body and not resources and StrictRule.DIMENSION_WITHOUT_RESOURCE in context.strict_rules:
+    if "ScalableDimension" in body and not resources:
         raise validation("Scalable dimension cannot be provided without a resource ID")
     for each in _registered(context) if body["ServiceNamespace"] == names.NAMESPACE else ():
         if (not resources or each.resource in resources) and body.get("ScalableDimension") in (None, each.dimension):

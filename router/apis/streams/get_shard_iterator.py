@@ -14,7 +14,6 @@ from trizone.cluster.catalog.recoveries import STREAM_JUMP
 from trizone.cluster.requests.stream_gaps import has_gap
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, resource_not_found, validation
-from trizone.dynamo.strict import StrictRule
 from trizone.router.access.permissions import on_stream
 from trizone.router.core.api import OperationSpec
 from trizone.router.core.context import RequestContext
@@ -46,8 +45,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         raise validation(f"SequenceNumber must not be specified for ShardIteratorType {kind}")
     if kind == "AT_TIMESTAMP" and "Timestamp" not in body:
         raise validation(f"Timestamp must be specified for ShardIteratorType {kind}")
-    is_future = kind == "AT_TIMESTAMP" and body["Timestamp"] > context.clock.wall() + CLOCK_SKEW_S
-    if is_future and StrictRule.FUTURE_ITERATOR in context.strict_rules:
+    if kind == "AT_TIMESTAMP" and body["Timestamp"] > context.clock.wall() + CLOCK_SKEW_S:
         raise validation("Timestamp must not be in the future")
 
     async def run() -> bytes:

@@ -1,4 +1,4 @@
-"""A stored `Deny` keeps denying where `strict` would read it differently, and the status names it."""
+"""A stored `Deny` keeps denying where IAM would read it differently, and the status names it."""
 
 import json
 
@@ -14,7 +14,7 @@ pytestmark = pytest.mark.extended
 
 
 @pytest.mark.slow
-def test_a_deny_without_a_version_holds_on_a_strict_cluster_and_is_named(tmp_path, monkeypatch):
+def test_a_deny_without_a_version_holds_and_is_named(tmp_path, monkeypatch):
     variables = {"AWS_ACCESS_KEY_ID": "R" * 20, "AWS_SECRET_ACCESS_KEY": "secret", "AWS_REGION": "us-east-1"}
     for name, value in {"XDG_CONFIG_HOME": str(tmp_path / "config"), **variables}.items():
         monkeypatch.setenv(name, value)
@@ -40,6 +40,6 @@ def test_a_deny_without_a_version_holds_on_a_strict_cluster_and_is_named(tmp_pat
         for target in (data, ("--endpoint", endpoint)):
             named = json.loads(called("status", "--json", *target).stdout)["ambiguous_policies"]
             assert [each.partition(":")[0] for each in named] == expected
-        assert "the setting strict:\n  policy pay of user ada: statement 2" in called("status", *data).stdout
+        assert "meaning has changed:\n  policy pay of user ada: statement 2" in called("status", *data).stdout
     logs = "".join(log.read_text() for log in tmp_path.glob("data/logs/router*"))
-    assert "policy pay of user ada, statement 2: with the setting strict" in logs
+    assert "policy pay of user ada, statement 2: its variables are plain text" in logs

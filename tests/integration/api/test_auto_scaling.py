@@ -75,7 +75,13 @@ def refused(text, call, **request):
         call(**request)
 
 
-def replicate(east, table, **members):
+def replicate(regions, table, **members):
+    """Add a replica, for which the writes of the table and its index need scaling policies."""
+    east, scaling = regions.client(EAST), regions.client(EAST, "application-autoscaling")
+    for index in ("", "idx"):
+        scaling.register_scalable_target(**target(table, index=index), MinCapacity=5, MaxCapacity=50)
+        name = f"DynamoDBWriteCapacityUtilization:{target(table, index=index)['ResourceId']}"
+        scaling.put_scaling_policy(**target(table, index=index), **policy(name))
     east.update_table(TableName=table, ReplicaUpdates=[{"Create": {"RegionName": WEST, **members}}])
     eventually(
         lambda: east.describe_table(TableName=table)["Table"]["Replicas"][0]["ReplicaStatus"] == "ACTIVE",
@@ -236,7 +242,7 @@ def test_regions_share_write_targets_and_keep_their_own_read_units(regions, east
         return {each["RegionName"]: each["ReplicaProvisionedReadCapacityAutoScalingSettings"] for each in replicas}
 
     west, change = regions.client(WEST), east.update_table_replica_auto_scaling
-    replicate(east, table)
+    replicate(regions, table)
     change(**reads(WEST, update(20)), ProvisionedWriteCapacityAutoScalingUpdate=update(7))
     eventually(lambda: (units(east, table), units(west, table)) == ((5, 7), (20, 7)), "both scale")
     assert settings()[EAST] == {"AutoScalingDisabled": True, "ScalingPolicies": []}
@@ -260,7 +266,11 @@ def test_regions_share_write_targets_and_keep_their_own_read_units(regions, east
 
 def test_a_replica_keeps_its_read_override(regions, east, table):
     west = regions.client(WEST)
-    replicate(east, table, ProvisionedThroughputOverride={"ReadCapacityUnits": 7})
+    replicate(regions, table, ProvisionedThroughputOverride={"ReadCapacityUnits": 7})
+    regions.client(EAST, "application-autoscaling").deregister_scalable_target(**target(table))
+    listed = regions.client(WEST, "application-autoscaling").describe_scalable_targets
+    asked = {"ServiceNamespace": "dynamodb", "ResourceIds": [f"table/{table}"]}
+    eventually(lambda: not listed(**asked)["ScalableTargets"], "the writes are no longer scaled")
     east.update_table(TableName=table, ProvisionedThroughput={"ReadCapacityUnits": 6, "WriteCapacityUnits": 6})
     eventually(lambda: units(west, table) == (7, 6), "only the writes follow")
     update = {"RegionName": WEST, "ProvisionedThroughputOverride": {"ReadCapacityUnits": 9}}

@@ -7,6 +7,7 @@ import pytest
 from tests.integration.backups.calls import active, back_up, contents, put, refusal
 from tests.integration.stacks.driver import StackDriver
 from tests.simulation.checkers.restores import recovery_request, table_request
+from tests.support.endpoint import LIVE_EXPORTS
 from tests.support.samples.stacks import template
 from tests.support.waiting import eventually
 from trizone import Cluster
@@ -16,7 +17,9 @@ KEY = {"id": {"S": "k"}}
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    with Cluster(settings={"archive": tmp_path_factory.mktemp("archive").as_uri()}, lazy_partitions=False) as running:
+    with Cluster(
+        settings={"archive": tmp_path_factory.mktemp("archive").as_uri(), **LIVE_EXPORTS}, lazy_partitions=False
+    ) as running:
         yield running
 
 

@@ -12,6 +12,7 @@ from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
 from tests.integration.backups.transfers import ended, lines, new_table, start_import
+from tests.support.endpoint import LIVE_EXPORTS
 from tests.support.simulated.machine import SeededRandom
 from trizone import Cluster
 from trizone.cluster.objects.storage import ConfiguredStorage
@@ -118,7 +119,7 @@ def settings():
 
 @pytest.fixture(scope="module")
 def client(settings):
-    with Cluster(settings=settings, lazy_partitions=False) as cluster:
+    with Cluster(settings=settings | LIVE_EXPORTS, lazy_partitions=False) as cluster:
         yield cluster.client()
 
 

@@ -5,6 +5,7 @@ import time
 import pytest
 
 from tests.integration.backups.transfers import ended, items, lines, new_table, start_import
+from tests.support.endpoint import LIVE_EXPORTS
 from tests.support.object_stores import check_contract
 from tests.support.programs import needs
 from tests.support.seaweed import Seaweed
@@ -43,7 +44,7 @@ def test_an_export_continues_after_the_server_was_killed(server, monkeypatch):
     server.client.create_bucket(Bucket="data")
     server.client.put_object(Bucket="data", Key="in/")
     server.client.put_object(Bucket="data", Key="in/items", Body=lines(range(1_000)))
-    with Cluster(settings=server.settings) as cluster:
+    with Cluster(settings=server.settings | LIVE_EXPORTS) as cluster:
         client = cluster.client()
         table = ended(client, start_import(client, "data", "in"))["TableArn"]
         started = client.export_table_to_point_in_time(TableArn=table, S3Bucket="data")
@@ -60,7 +61,7 @@ def test_an_export_continues_after_the_server_was_killed(server, monkeypatch):
 
 def test_a_bucket_with_object_lock_takes_exports(server):
     server.client.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
-    with Cluster(settings=server.settings) as cluster:
+    with Cluster(settings=server.settings | LIVE_EXPORTS) as cluster:
         client = cluster.client()
         table = new_table(client, 3)
         done = ended(client, client.export_table_to_point_in_time(TableArn=table, S3Bucket="locked"))

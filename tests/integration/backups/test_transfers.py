@@ -14,6 +14,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.integration.backups.transfers import KEYS, ended, items, lines, new_table, start_import
+from tests.support.endpoint import LIVE_EXPORTS
 from tests.support.simulated.objects import MemoryObjectStore
 from trizone import Cluster
 from trizone.cluster.requests.executor import Executor
@@ -30,7 +31,7 @@ def archive(tmp_path_factory):
 def client(archive):
     with (
         pytest.MonkeyPatch.context() as patch,
-        Cluster(settings={"archive": archive.as_uri()}, lazy_partitions=False) as cluster,
+        Cluster(settings={"archive": archive.as_uri(), **LIVE_EXPORTS}, lazy_partitions=False) as cluster,
     ):
         patch.setattr("trizone.router.transfers.import_jobs.IMPORT_MIN_S", 0)
         yield cluster.client()
@@ -159,13 +160,6 @@ def test_wrong_exports_are_refused(client):
         client.describe_export(ExportArn=f"{table}/export/01700000000000-00000000")
 
 
-def test_a_setting_makes_exports_need_recovery():
-    with Cluster(settings={"export_needs_recovery": True}) as cluster:
-        client = cluster.client()
-        with pytest.raises(client.exceptions.PointInTimeRecoveryUnavailableException):
-            client.export_table_to_point_in_time(TableArn=new_table(client), S3Bucket="bucket")
-
-
 def test_bad_rows_fail_an_import_and_the_good_rows_stay(client, bucket, archive):
     (bucket / "in-1").write_text(lines([1]) + '\n{"Item":{"x":{"S":"y"}}}\n' + lines([2]) + "{oops\n" + lines([3]))
     (bucket / "in-2").write_text(lines([4]))
@@ -286,7 +280,7 @@ def test_jobs_follow_a_split_that_overtakes_a_call(archive, bucket, monkeypatch)
     split_first("Block", high)
     split_first("Query", low)
     (bucket / "in").write_text(lines(range(300)))
-    with Cluster(settings={"archive": archive.as_uri()}) as cluster:
+    with Cluster(settings={"archive": archive.as_uri(), **LIVE_EXPORTS}) as cluster:
         client = cluster.client()
         table = ended(client, start_import(client, bucket.name, name="splitting"))["TableArn"]
         export = ended(client, client.export_table_to_point_in_time(TableArn=table, S3Bucket=bucket.name))

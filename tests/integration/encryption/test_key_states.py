@@ -181,6 +181,7 @@ def test_a_replicas_disabled_key_stops_only_its_region(key_file, key):
         here, there = cluster.client(), cluster.client(region=OTHER)
         own = create(here, "orders", "alias/mine", **STREAM)["SSEDescription"]
         replica = {"RegionName": OTHER, "KMSMasterKeyId": "alias/spare"}
+        here.update_table(TableName="orders", BillingMode="PAY_PER_REQUEST")
         here.update_table(TableName="orders", ReplicaUpdates=[{"Create": replica}])
         eventually(lambda: described(here, "orders")["Replicas"][0]["ReplicaStatus"] == "ACTIVE")
         key("disable", "spare")
@@ -205,14 +206,15 @@ def test_a_key_chosen_in_one_region_leaves_the_other_its_own(key_file):
     with Cluster(encrypt=key_file, settings=QUICK, other_regions=[OTHER]) as cluster:
         here, there = cluster.client(), cluster.client(region=OTHER)
         own, before = create(here, "orders", "alias/mine", **STREAM)["SSEDescription"], keys_of(cluster, "orders")
+        here.update_table(TableName="orders", BillingMode="PAY_PER_REQUEST")
         here.update_table(TableName="orders", ReplicaUpdates=[{"Create": {"RegionName": OTHER}}])
         eventually(lambda: described(here, "orders")["Replicas"][0]["ReplicaStatus"] == "ACTIVE")
         there.update_table(TableName="orders", SSESpecification=under("alias/spare"))
         other = described(there, "orders")["SSEDescription"]
         for one, two, is_on in ((there, here, True), (here, there, False)):
-            units = {"ReadCapacityUnits": 9, "WriteCapacityUnits": 9 if is_on else 11}
-            one.update_table(TableName="orders", ProvisionedThroughput=units)
-            eventually(lambda: units.items() <= described(two, "orders")["ProvisionedThroughput"].items())  # noqa: B023
+            units = {"MaxWriteRequestUnits": 9 if is_on else 11}
+            one.update_table(TableName="orders", OnDemandThroughput=units)
+            eventually(lambda: units.items() <= described(two, "orders").get("OnDemandThroughput", {}).items())  # noqa: B023
         assert [described(each, "orders")["SSEDescription"] for each in (here, there)] == [own, other]
         assert keys_of(cluster, "orders") == before
 

@@ -74,7 +74,7 @@ def test_a_stack_keeps_it_through_an_update_and_a_rollback_in_each_region(region
 
 def test_a_rollback_puts_back_a_policy_that_locks_everybody_out(monkeypatch):
     locking = deny() | {"Principal": "*"}
-    with Cluster(strict=True) as cluster:
+    with Cluster() as cluster:
         stack = StackDriver(cluster)
         with as_a_release("check_no_lockout"):
             assert stack.deploy(Orders=stacks.table(**with_policy(locking))) == "CREATE_COMPLETE"

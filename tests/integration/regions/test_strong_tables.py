@@ -25,6 +25,7 @@ from tests.integration.faults.programs import (
 )
 from tests.integration.regions.linked import Regions
 from tests.integration.regions.strong_calls import HERE, REGIONS, THERE, THIRD, shown, strong_table, updates
+from tests.support.endpoint import LIVE_EXPORTS
 from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.console.session import ConsoleSession
@@ -41,7 +42,9 @@ def archive(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def cluster(archive):
-    with Cluster(other_regions=REGIONS[1:], settings={"archive": archive.as_uri(), "retry_seconds": 8}) as running:
+    with Cluster(
+        other_regions=REGIONS[1:], settings={"archive": archive.as_uri(), "retry_seconds": 8, **LIVE_EXPORTS}
+    ) as running:
         yield running
 
 
@@ -223,7 +226,8 @@ def _index_states(client, table):
 @pytest.mark.slow
 def test_a_throttled_write_happens_nowhere(cluster, clients):
     units = {"ReadCapacityUnits": 1000, "WriteCapacityUnits": 1}
-    table, written = strong_table(clients, BillingMode="PROVISIONED", ProvisionedThroughput=units), []
+    table, written = strong_table(clients), []
+    clients[0].update_table(TableName=table, BillingMode="PROVISIONED", ProvisionedThroughput=units)
     cluster.set_throttling(table, "on")
 
     def is_throttled():
@@ -337,7 +341,7 @@ def test_a_write_consumes_its_units_once_in_each_replica(linked, mode):
         table = strong_table(clients, has_witness=True)
     else:
         here.update_table(TableName=(table := create_table(here)), ReplicaUpdates=[{"Create": {"RegionName": THERE}}])
-        eventually(lambda: shown(here, table) == ("EVENTUAL", {THERE: "ACTIVE"}))
+        eventually(lambda: shown(here, table) == (None, {THERE: "ACTIVE"}))
     item = key("a") | {"text": {"S": "x" * 2500}}
     reply = here.put_item(TableName=table, Item=item, ReturnConsumedCapacity="TOTAL")
     eventually(lambda: get(there, table))

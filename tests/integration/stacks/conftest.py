@@ -14,12 +14,6 @@ def cluster():
         yield running
 
 
-@pytest.fixture(scope="module")
-def strict_cluster():
-    with Cluster(strict=True, lazy_partitions=False) as running:
-        yield running
-
-
 @pytest.fixture
 def stack(cluster):
     return StackDriver(cluster)

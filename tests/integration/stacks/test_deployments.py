@@ -244,7 +244,7 @@ def test_a_mapping_follows_its_stream_also_through_a_rollback(stack, refuse):
     stack.deploy(Orders=table(**STREAM), Audit=mapping(BatchSize=5))
     for orders, audit, status in (
         (table(**STREAM), mapping(), "UPDATE_COMPLETE"),
-        (table(**STREAM), mapping(StartingPosition="TRIM_HORIZON"), "UPDATE_COMPLETE"),
+        (table(**STREAM), mapping(StartingPosition="TRIM_HORIZON"), "UPDATE_ROLLBACK_COMPLETE"),
         (table(**keys_only), mapping(), "UPDATE_COMPLETE"),
         (table(**STREAM, **TTL), mapping(), "UPDATE_ROLLBACK_COMPLETE"),
     ):

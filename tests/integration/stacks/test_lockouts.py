@@ -3,19 +3,15 @@
 import json
 from functools import partial
 
-from tests.integration.stacks.driver import StackDriver, refusal
+from tests.integration.stacks.driver import refusal
 from tests.support.samples.access import deny, policy
 from tests.support.samples.stacks import STREAM, table
-from tests.support.strict import both_positions
-from trizone.dynamo.strict import StrictRule
 from trizone.router.access.resource_policies import LOCKOUT
 
 DENY_ALL = policy(deny() | {"Principal": "*"})
 
 
-@both_positions(StrictRule.POLICY_LOCKOUT)
-def test_requests_and_templates_store_it_unless_strict(request, strict):
-    stack = StackDriver(request.getfixturevalue("strict_cluster" if strict else "cluster"))
+def test_requests_and_templates_cannot_store_it(stack):
     stack.deploy(Orders=table(**STREAM))
     schema = {name: value for name, value in table()["Properties"].items() if value}
     put = partial(stack.dynamodb.put_resource_policy, Policy=DENY_ALL)
@@ -24,16 +20,12 @@ def test_requests_and_templates_store_it_unless_strict(request, strict):
         partial(put, ResourceArn=stack.table()["TableArn"]),
         partial(put, ResourceArn=stack.table()["LatestStreamArn"]),
     ):
-        if strict:
-            assert refusal(call) == ("AccessDeniedException", LOCKOUT)
-        else:
-            call()
+        assert refusal(call) == ("AccessDeniedException", LOCKOUT)
     status = stack.deploy(Locked=table(ResourcePolicy={"PolicyDocument": json.loads(DENY_ALL)}))
-    assert status == ("UPDATE_ROLLBACK_COMPLETE" if strict else "UPDATE_COMPLETE")
+    assert status == "UPDATE_ROLLBACK_COMPLETE"
 
 
-def test_strict_stores_it_with_a_confirmation_or_a_condition(strict_cluster):
-    stack = StackDriver(strict_cluster)
+def test_it_is_stored_with_a_confirmation_or_a_condition(stack):
     stack.deploy(Orders=table())
     put = partial(stack.dynamodb.put_resource_policy, ResourceArn=stack.table()["TableArn"])
     put(Policy=DENY_ALL, ConfirmRemoveSelfResourceAccess=True)

@@ -11,10 +11,8 @@ import pytest
 from tests.integration.stacks.driver import ITEM, refusal
 from tests.support.launching import Up, finished, running, trizone_command
 from tests.support.samples.stacks import STREAM, TTL, mapping, nested, table, template, write
-from tests.support.strict import both_positions
 from trizone import Cluster
 from trizone.__main__ import main
-from trizone.dynamo.strict import StrictRule
 
 pytestmark = pytest.mark.extended
 
@@ -87,27 +85,22 @@ def test_a_child_that_was_deployed_by_itself_keeps_its_table_and_its_parent_stil
     assert "exists outside this stack" in parent.warnings[0]
 
 
-@both_positions(StrictRule.NESTED_STACK_ERROR)
-def test_an_error_in_a_child_stops_its_parent_only_with_strict(tmp_path, strict):
+def test_an_error_in_a_child_stops_its_parent(tmp_path):
     children = {
         "not valid": "{",
         "circle": template(Up=nested("template.json")),
         "Unrecognized": template(T={"Type": "AWS::DynamoDb::Table"}),
         "Unknown": template(T=table(Unknown=1)),
     }
-    with Cluster(strict=strict) as cluster:
+    with Cluster() as cluster:
         for cause, child in children.items():
             write(tmp_path, {"template.json": template(Own=table(), Db=nested("child.json")), "child.json": child})
-            if strict:
-                with pytest.raises(ValueError, match=cause):
-                    cluster.deploy(tmp_path)
-            else:
-                stack = cluster.deploy(tmp_path)
-                assert (list(stack.tables), cause in stack.warnings[0]) == (["Own"], True)
+            with pytest.raises(ValueError, match=cause):
+                cluster.deploy(tmp_path)
         write(tmp_path, {"only.json": template(Db=nested("child.json"))})
         with pytest.raises(ValueError, match="Unknown"):
             cluster.deploy(tmp_path / "only.json")
-        assert len(cluster.client("cloudformation").describe_stacks()["Stacks"]) == (not strict)
+        assert not cluster.client("cloudformation").describe_stacks()["Stacks"]
 
 
 def test_an_error_in_a_child_deletes_none_of_its_triggers(cluster, folder, name):
@@ -330,20 +323,16 @@ def test_a_project_changes_its_own_stack_from_anywhere_and_whoever_deployed_it(c
     assert cluster.deploy(tmp_path / "there" / file).tables.keys() == {"B"}
 
 
-@both_positions(StrictRule.LARGE_TEMPLATE_BODY, StrictRule.FUNCTION_IN_MAPPINGS)
-def test_strict_refuses_what_cloudformation_does_but_deploys_large_files(tmp_path, strict):
+def test_the_api_refuses_what_cloudformation_does_but_our_client_deploys_large_files(tmp_path):
     largest = template(T=table()).replace("{", "{" + " " * (51_200 - len(template(T=table()))), 1)
     computed = template({"Mappings": {"M": {"a": {"b": {"Ref": "AWS::Region"}}}}}, T=table())
     write(tmp_path, {"large.json": template({"Description": "x" * 60_000}, T=table())})
-    with Cluster(strict=strict) as cluster:
+    with Cluster() as cluster:
         create = cluster.client("cloudformation").create_stack
         create(StackName="largest", TemplateBody=largest)
         for stack, body, cause in (("a", largest + " ", "equal to 51200"), ("b", computed, "a String or a List.")):
-            if strict:
-                code, message = refusal(create, StackName=stack, TemplateBody=body)
-                assert (code, message.endswith(cause)) == ("ValidationError", True)
-            else:
-                create(StackName=stack, TemplateBody=body)
+            code, message = refusal(create, StackName=stack, TemplateBody=body)
+            assert (code, message.endswith(cause)) == ("ValidationError", True)
         assert cluster.deploy(tmp_path / "large.json").tables.keys() == {"T"}
 
 
@@ -416,3 +405,20 @@ def test_handlers_do_not_take_the_records_of_another_project(cluster, tmp_path, 
     assert ["another project's" in each for each in texts] == [False, False, True, False]
     assert ["has no trigger" in each for each in texts] == [True, True, False, True]
     assert (tables(cluster, name), sources(cluster, name)) == ([f"{name}-a"], [f"{name}-a"])
+
+
+@pytest.mark.parametrize("place", ["table", "stack"])
+def test_a_name_that_an_earlier_release_took_from_a_fallback_is_not_changed(cluster, folder, name, place, monkeypatch):
+    variable = f"${{cf:{name}-base.Name, '{name}'}}"
+    orders = table(TableName=variable if place == "table" else f"{name}-t") | {"UpdateReplacePolicy": "Retain"}
+    provider = {"stackName": variable if place == "stack" else name}
+    service = {"service": "app", "provider": provider, "resources": {"Resources": {"Orders": orders}}}
+    write(folder, {"serverless.json": service})
+    with monkeypatch.context() as patch:
+        patch.setattr("trizone.toolkit.client.stacks._MARK", "old")
+        tables = cluster.deploy(folder).tables
+    base = template({"Outputs": {"Name": {"Value": f"{name}-new"}}}, Other=table())
+    cluster.client("cloudformation").create_stack(StackName=f"{name}-base", TemplateBody=base)
+    with pytest.raises(ValueError, match="would lose its table" if place == "table" else "would duplicate the tables"):
+        cluster.deploy(folder)
+    assert cluster.deploy(folder, parameters={f"cf:{name}-base.Name": name}).tables == tables

@@ -12,13 +12,11 @@ from tests.integration.threaded_services import ThreadedServices
 from tests.support.fakes.kinesis import FakeKinesis
 from tests.support.samples import access
 from tests.support.samples.stacks import RECOVERY, STREAM, TTL, mapping, scaling_policy, table, target, template, units
-from tests.support.strict import both_positions
 from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.cluster.security.credentials import KnownKey
 from trizone.dynamo.access.user import User
 from trizone.dynamo.errors import ApiError, unavailable, validation
-from trizone.dynamo.strict import StrictRule
 from trizone.router.apis.lambda_.shapes import check_members
 from trizone.router.stacks.calls import StackCalls
 
@@ -249,62 +247,17 @@ def test_a_change_set_names_what_cannot_be_undone_in_its_order(stack):
 
 
 @pytest.mark.rotating_repeats
-@both_positions(StrictRule.STARTING_POSITION_CHANGE)
 @pytest.mark.parametrize(("old", "new"), [("LATEST", "TRIM_HORIZON"), ("TRIM_HORIZON", "LATEST")])
-def test_a_new_starting_position_loses_no_record_and_is_refused_only_with_strict(request, strict, old, new):
-    cluster = request.getfixturevalue("strict_cluster" if strict else "cluster")
-    stack = StackDriver(cluster)
-    stack.deploy(Orders=table(**STREAM))
-    write(stack, "early")
+def test_a_new_starting_position_is_refused_and_loses_no_record(stack, cluster, old, new):
     stack.deploy(Orders=table(**STREAM), Audit=mapping(StartingPosition=old))
     write(stack, "waiting")
     status = stack.deploy(Orders=table(**STREAM), Audit=mapping(StartingPosition=new))
     position = cluster.client("lambda").get_event_source_mapping(UUID=stack.physical("Audit"))["StartingPosition"]
-    if strict:
-        assert (status, position, "cannot change" in stack.reason) == ("UPDATE_ROLLBACK_COMPLETE", old, True)
-    else:
-        assert (status, position, delivered(stack, cluster)) == ("UPDATE_COMPLETE", new, {"early", "waiting"})
-        assert stack.deploy(Orders=table(**STREAM), Audit=mapping(StartingPosition=new)) == "unchanged"
-
-
-@pytest.mark.parametrize(("old", "new"), [("LATEST", "TRIM_HORIZON"), ("TRIM_HORIZON", "LATEST")])
-def test_a_failed_update_keeps_the_starting_position_and_the_records(stack, cluster, refuse, old, new):
-    stack.deploy(Orders=table(**STREAM), Audit=mapping(StartingPosition=old))
-    uuid = stack.physical("Audit")
-    write(stack, "waiting")
-    refuse("UpdateTimeToLive")
-    status = stack.deploy(Orders=table(**STREAM, **TTL), Audit=mapping(StartingPosition=new))
-    position = cluster.client("lambda").get_event_source_mapping(UUID=uuid)["StartingPosition"]
-    assert (status, position, delivered(stack, cluster)) == ("UPDATE_ROLLBACK_COMPLETE", old, {"waiting"})
-
-
-def test_a_mapping_comes_back_if_its_replacement_at_the_start_of_the_stream_fails(stack, cluster, refuse):
-    stack.deploy(Orders=table(**STREAM), Audit=mapping())
-    write(stack, "waiting")
-    refuse("CreateEventSourceMapping")
-    rewound = {"Orders": table(**STREAM), "Audit": mapping(StartingPosition="TRIM_HORIZON")}
-    assert stack.deploy(**rewound) == "UPDATE_ROLLBACK_COMPLETE"
-    assert ("lost its position" in stack.reason, len(stack.mappings())) == (True, 1)
-    assert (stack.deploy(**rewound), delivered(stack, cluster)) == ("UPDATE_COMPLETE", {"waiting"})
-
-
-def test_a_mapping_that_comes_back_has_its_waiting_records_and_the_options_set_by_hand(stack, cluster, refuse):
-    stack.deploy(Orders=table(**STREAM), Audit=mapping())
-    write(stack, "waiting")
-    api = cluster.client("lambda")
-    uuid = stack.physical("Audit")
-    api.update_event_source_mapping(UUID=uuid, Enabled=False, BatchSize=7)
-    refuse("CreateEventSourceMapping")
-    status = stack.deploy(Orders=table(**STREAM), Audit=mapping(StartingPosition="TRIM_HORIZON"))
-    assert status == "UPDATE_ROLLBACK_COMPLETE"
-    shown = api.get_event_source_mapping(UUID=uuid)
-    assert (shown["State"], shown["BatchSize"], shown["StartingPosition"]) == ("Disabled", 7, "LATEST")
-    api.update_event_source_mapping(UUID=uuid, Enabled=True)
+    assert (status, position, "cannot change" in stack.reason) == ("UPDATE_ROLLBACK_COMPLETE", old, True)
     assert delivered(stack, cluster) == {"waiting"}
-    assert stack.deploy(Orders=table(**STREAM), Audit=mapping()) == "unchanged"
 
 
-def test_only_a_stack_may_update_a_starting_position():
+def test_no_request_updates_a_starting_position():
     with pytest.raises(ApiError, match="no such member"):
         check_members("UpdateEventSourceMapping", {"StartingPosition": "LATEST"})
 

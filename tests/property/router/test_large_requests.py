@@ -114,9 +114,9 @@ class _Nodes(NoNodes):
         return unavailable("no leader") if self._is_flaky and not len(self.calls) % 3 else super()._result(call)
 
 
-async def _outcome(operation, text, fault, is_flaky, is_strict):
+async def _outcome(operation, text, fault, is_flaky):
     nodes = _Nodes(is_flaky)
-    settings = RouterSettings(cluster_id="any", strict=is_strict)
+    settings = RouterSettings(cluster_id="any")
     gateway = gateway_of(catalog=Unchangeable(), executor=nodes, settings=settings)
     if fault is not None:
         await gateway._faults.apply(FaultState(faults={1: fault}))
@@ -141,7 +141,7 @@ async def test_steps_change_neither_the_answer_nor_the_calls(operation, monkeypa
     for seed in range(120):
         dice = random.Random(seed)
         fault = dice.choice(FAULTS)
-        case = (operation, _text(dice, operation), fault, dice.random() < 0.3 and "Batch" in operation, seed % 2 == 0)
+        case = (operation, _text(dice, operation), fault, dice.random() < 0.3 and "Batch" in operation)
         monkeypatch.setattr(gateway_module, "LARGE_BYTES", 1 << 30)
         in_one_turn = await _outcome(*case)
         monkeypatch.setattr(gateway_module, "LARGE_BYTES", 0)

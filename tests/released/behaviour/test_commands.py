@@ -20,10 +20,6 @@ def test_the_launcher_works_as_before(release):
     )
 
 
-def test_strict_has_the_same_defaults(release):
-    assert_kept(release.run_tests("integration/testing/server/test_strict_defaults.py"))
-
-
 def test_table_commands_work_as_before(release):
     assert_kept(
         release.run_tests("integration/vectors/test_commands.py", "integration/data_tools/design/test_check.py")

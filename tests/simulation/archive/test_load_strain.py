@@ -14,6 +14,7 @@ from tests.simulation.sick.stories import TABLE, run
 from tests.support.samples.grouped_table import index_request
 from tests.support.waiting import until
 from trizone.cluster.blocks.loader import BlockLoader
+from trizone.router.apis.dynamodb import delete_table
 from trizone.storagenode.feeds.block_fill import STAGES, BlockFill
 from trizone.storagenode.feeds.propagation import IndexSender
 from trizone.storagenode.upkeep.load_checks import LoadChecks
@@ -127,7 +128,8 @@ def test_a_backfill_whose_target_is_deleted_holds_up_no_compaction(deleted, step
                 updates = [{"Delete": {"IndexName": "copy"}}]
                 await call(ward, "UpdateTable", {"TableName": TABLE, "GlobalSecondaryIndexUpdates": updates})
             else:
-                await call(ward, "DeleteTable", {"TableName": TABLE})
+                with patch.object(delete_table, "check_global_indexes_built"):  # as for `trizone table delete`
+                    await call(ward, "DeleteTable", {"TableName": TABLE})
             await asyncio.sleep(8)
         assert [len(hosted.unverified_copies) for hosted in sources] == [0]
 

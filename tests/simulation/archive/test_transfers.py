@@ -27,6 +27,7 @@ TABLE = {
 SOURCE = {"S3Bucket": "bucket", "S3KeyPrefix": "in/"}
 IMPORT = {"S3BucketSource": SOURCE, "InputFormat": "DYNAMODB_JSON", "TableCreationParameters": TABLE}
 BULK = {
+    "ClientToken": "bulk",
     "TableName": "songs",
     "InputS3Configuration": {**SOURCE, "InputFormat": "DYNAMODB_JSON"},
     "OutputS3Configuration": {"OutputType": ["ERROR"]},

@@ -448,6 +448,7 @@ class RouterMember(Member):
             regions=cluster.place.regions,
             replicators=cluster.place.replicators,
             silent_node_seconds=silence,
+            export_needs_recovery=False,  # the stories also interrupt exports of live tables
         )
 
     def _begin(self, process: Process, transport: SimulatedTransport) -> None:

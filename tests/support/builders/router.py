@@ -17,7 +17,6 @@ from trizone.cluster.runtime.pace import JobSteps, TimeShare
 from trizone.cluster.runtime.step_runner import StepRunner
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settings import RouterSettings
-from trizone.dynamo.strict import rules_in_force
 from trizone.router.core.catalog import RouterCatalog
 from trizone.router.core.context import RequestContext
 from trizone.router.jobs.run import JobContext
@@ -77,7 +76,6 @@ def request_context(
         region=settings.region,
         account_id=settings.account_id,
         settings=settings,
-        strict_rules=rules_in_force(is_strict=settings.strict),
         storage=ConfiguredStorage(settings),
         unlock=unlock_with(settings, clock, random),
         background=Tasks(),

@@ -17,12 +17,10 @@ JSON = b"application/x-amz-json-1.0"
 HTML = b"text/html; charset=utf-8"
 TEXT = b"text/plain"
 CLUSTER_HEADER = "x-trizone-cluster"
-STRICT_HEADER = "x-trizone-strict"
-"""Tells clients, in the response to `GET /`, that the setting `strict` is on. They apply some of its rules."""
 HEALTH_HEADER = "x-trizone-health"
 """Asks for status 200 from `GET /` even where the router imitates DynamoDB Local."""
 IGNORE_INDEX_BUILDS_HEADER = "x-trizone-ignore-index-builds"
-"""Asks a strict router to delete a table that is gaining a global index. `trizone table delete` sends it."""
+"""Asks a router to delete a table that is gaining a global index. `trizone table delete` sends it."""
 OWN_REGION_HEADER = "x-trizone-own-region"
 """Asks a router to serve the request in its own region, for whichever region it is signed."""
 INVOCATION_ID, ATTEMPT = b"amz-sdk-invocation-id", b"amz-sdk-request"
@@ -121,16 +119,12 @@ def cluster_tag(cluster_id: str) -> str:
     return hashlib.sha256(cluster_id.encode()).hexdigest()[:16]
 
 
-def plain_response(
-    received: HttpRequest, request_id: str, console_url: str = "", cluster_id: str = "", is_strict: bool = False
-) -> HttpResponse:
+def plain_response(received: HttpRequest, request_id: str, console_url: str = "", cluster_id: str = "") -> HttpResponse:
     """Answer a request that is for no API: the health check, an empty body for a CORS preflight, or an error."""
     if received.method == b"GET" and received.target.partition(b"?")[0] == b"/":
         if is_browser(received.headers):
             return HttpResponse(200, landing_page(received.headers, console_url), request_id, HTML)
         line = f"{CLUSTER_HEADER}: {cluster_tag(cluster_id)}\r\n".encode()
-        if is_strict:
-            line += f"{STRICT_HEADER}: true\r\n".encode()
         return HttpResponse(200, b"healthy: %b " % received.headers.get(b"host", b"localhost"), request_id, TEXT, line)
     if received.method == b"OPTIONS" and b"origin" in received.headers:
         return HttpResponse(200, b"", request_id, TEXT)

@@ -32,7 +32,6 @@ from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.parser import MalformedError
 from trizone.dynamo.expressions.paths import check_apart
-from trizone.dynamo.strict import StrictRule
 
 OPERATORS_MAX = 300
 """The limit on a statement's operators, as in an expression. It bounds the depth of the trees that evaluators walk."""
@@ -299,8 +298,8 @@ class _Builder(Transformer_NonRecursive[Token, Any]):
     def path(self, parts: _Children) -> Attribute:
         steps = [part for part in parts if not isinstance(part, Token) or part.type != "OPEN_LIST"]
         path = tree.Path(tuple([unquoted(step) if isinstance(step, Token) else step for step in steps]))
-        if "" in path.steps:  # record DynamoDB's error, which is raised only under the setting `strict`
-            self._slots.refusals.setdefault(StrictRule.EMPTY_NAME, _EMPTY_NAME)
+        if "" in path.steps:
+            self._slots.late_error = self._slots.late_error or _EMPTY_NAME
         return Attribute(path, parts[0])
 
     def index(self, parts: _Children) -> int:

@@ -4,7 +4,6 @@ Reading is iterative however deep a statement nests: `read` gives a tree for `bu
 """
 
 from collections.abc import Iterator
-from contextlib import suppress
 from functools import cache
 from itertools import islice
 from typing import cast
@@ -13,7 +12,7 @@ from lark import Lark, Token, Tree
 from lark.exceptions import UnexpectedCharacters, UnexpectedToken
 
 from trizone.api.partiql.faults import fault_at, malformed, unsupported_expression
-from trizone.api.partiql.words import FUNCTIONS, KEYWORDS, RESERVED, TOLERATED
+from trizone.api.partiql.words import FUNCTIONS, KEYWORDS, RESERVED
 from trizone.dynamo.errors import ApiError, validation
 
 NESTING_MAX = 100
@@ -127,15 +126,9 @@ _CLOSING = frozenset({"_CLOSE", "_CLOSE_LIST", "_CLOSE_TUPLE", "_CLOSE_BAG"})
 
 
 class _Words:
-    """The post-lexer, which recognises keywords case-insensitively and limits the depth of brackets.
-
-    The words in `names` stay ordinary names even if they are reserved.
-    """
+    """The post-lexer, which recognises keywords case-insensitively and limits the depth of brackets."""
 
     always_accept = ()
-
-    def __init__(self, names: frozenset[str]) -> None:
-        self._names = names
 
     def process(self, tokens: Iterator[Token]) -> Iterator[Token]:
         depth = 0
@@ -147,8 +140,7 @@ class _Words:
             elif kind == "NAME":
                 if token.start_pos == number_end and token[0] in "eE":  # an exponent without digits
                     raise malformed()
-                word = token.lower()
-                token.type = kind if word in self._names else _terminal(word)
+                token.type = _terminal(token.lower())
             elif kind in _OPENING:
                 depth += 1
                 if depth > NESTING_MAX:
@@ -169,36 +161,26 @@ def _terminal(word: str) -> str:
 
 
 @cache
-def _parser(names: frozenset[str] = frozenset()) -> Lark:
-    """Return the parser that allows the reserved words `names` as names. Building it is slow, so it is cached."""
+def _parser() -> Lark:
+    """Return the parser. Building it is slow, so it is cached."""
     declared = " ".join(sorted({*KEYWORDS.values(), "FUNCTION", "RESERVED"}))
     return Lark(
         f"{_GRAMMAR}\n%declare {declared}",
         parser="lalr",
         lexer="basic",
-        postlex=_Words(names),
+        postlex=_Words(),
         maybe_placeholders=True,
         propagate_positions=False,
     )
 
 
-def read(text: str) -> tuple[Tree[Token], str]:
-    """Parse a statement, and return its syntax tree with a message that is usually empty.
-
-    Unlike DynamoDB, Trizone accepts the reserved words in `TOLERATED` as names. For such a statement the message is
-    DynamoDB's error, which the caller raises only under the setting `strict`.
-
-    Raises ValidationException with DynamoDB's text.
-    """
+def read(text: str) -> Tree[Token]:
+    """Parse a statement, and return its syntax tree. Raises ValidationException with DynamoDB's text."""
     try:
-        return _parser().parse(text), ""
+        return _parser().parse(text)
     except UnexpectedToken as found:
         kinds = _kinds(text)
-        error = _table_drop(text) or _bare_expression(text, kinds) or fault_at(found, kinds)
-        if found.token.lower() in TOLERATED:
-            with suppress(UnexpectedToken):
-                return _parser(TOLERATED).parse(text), error.message
-        raise error from None
+        raise _table_drop(text) or _bare_expression(text, kinds) or fault_at(found, kinds) from None
     except UnexpectedCharacters:
         raise malformed() from None
 

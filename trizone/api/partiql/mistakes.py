@@ -40,7 +40,7 @@ class StatementNames:
     def __init__(self, text: str) -> None:
         self._nodes: list[_Node] = []
         with suppress(ApiError, UnicodeError):
-            self._nodes = list(read(text)[0].iter_subtrees_topdown())  # type: ignore[no-untyped-call]
+            self._nodes = list(read(text).iter_subtrees_topdown())  # type: ignore[no-untyped-call]
 
     @property
     def table(self) -> str:

@@ -5,9 +5,9 @@ A SELECT's plan is a list of key *ranges* that are read in order. A scan counts 
 Layout, before base64: version (1 byte), fingerprint of the request (8), number of the range (2, little endian), the key
 attributes of the last row as canonical JSON (none: the range begins), and a checksum of all that (8).
 
-Two planners divide a SELECT into ranges differently, so the version says whose numbering the token uses. 1 is the usual
-`plan_select`. 2 is `plan_in_key_order`, which imitates DynamoDB's order under the setting `strict`. A router continues
-with the token's planner, whatever its own setting.
+Two planners divide a SELECT into ranges differently, so the version says whose numbering the token uses. 1 is
+`plan_select`, for a scan or a single read. 2 is `plan_in_key_order`, which imitates DynamoDB's order of several reads.
+A router continues with the token's planner, because one of release 0.7.0 may have begun several reads with version 1.
 """
 
 from base64 import b64encode

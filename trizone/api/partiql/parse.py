@@ -1,12 +1,11 @@
 """Parses PartiQL statements, and caches everything that does not depend on the parameters.
 
 A parsed statement refers to its values by numbered *slots*. Each slot has a *template*, from which `Parsed.fill` makes
-its value for one request. A *strict rule* optionally refuses what Trizone could run but DynamoDB would not.
+its value for one request.
 """
 
 import re
 from collections.abc import Iterable, Sequence
-from collections.abc import Set as AbstractSet
 from functools import lru_cache
 from typing import Any
 
@@ -19,7 +18,6 @@ from trizone.api.partiql.statements import Statement
 from trizone.api.partiql.values import Template, fill
 from trizone.dynamo.errors import validation
 from trizone.dynamo.expressions import types
-from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.values import AttributeValue, canonical_item
 
 CACHED_STATEMENTS_MAX = 1024
@@ -44,8 +42,6 @@ class Parsed(msgspec.Struct, frozen=True, eq=False):
     parameter_count: int
     templates: tuple[Template, ...]
     checks: tuple[types.Check, ...]
-    refusals: dict[StrictRule, str]
-    """DynamoDB's error for each strict rule that the statement breaks."""
 
     def fill(self, parameters: Sequence[Any] | None) -> list[AttributeValue]:
         """Return the canonical values of the slots, given the request's parameters as decoded from JSON.
@@ -64,13 +60,9 @@ class Parsed(msgspec.Struct, frozen=True, eq=False):
         return values
 
 
-def parse(text: str, rules: AbstractSet[StrictRule] = frozenset()) -> Parsed:
-    """Parse a statement. Raises ValidationException with DynamoDB's message, also if it breaks one of `rules`."""
-    parsed = _cached(text) if len(text) <= CACHED_TEXT_SIZE_MAX else _cached_long(text)
-    for rule, message in parsed.refusals.items():
-        if rule in rules:
-            raise validation(message)
-    return parsed
+def parse(text: str) -> Parsed:
+    """Parse a statement. Raises ValidationException with DynamoDB's message."""
+    return _cached(text) if len(text) <= CACHED_TEXT_SIZE_MAX else _cached_long(text)
 
 
 def check_total_tokens(texts: Iterable[str]) -> None:
@@ -93,11 +85,10 @@ def _parse(text: str) -> Parsed:
     if len(text) > WORDS_MAX and _words(text) > WORDS_MAX:
         raise validation(f"The statement has more than {WORDS_MAX} words and signs")
     slots = Slots()
-    syntax, reserved_name_error = read(text)
-    if reserved_name_error:
-        slots.refusals[StrictRule.RESERVED_NAME] = reserved_name_error
-    statement, parameter_count = build(syntax, slots)
-    return Parsed(statement, parameter_count, tuple(slots.templates), tuple(slots.checks), slots.refusals)
+    statement, parameter_count = build(read(text), slots)
+    if slots.late_error:
+        raise validation(slots.late_error)
+    return Parsed(statement, parameter_count, tuple(slots.templates), tuple(slots.checks))
 
 
 _cached = lru_cache(maxsize=CACHED_STATEMENTS_MAX)(_parse)

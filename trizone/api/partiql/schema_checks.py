@@ -4,7 +4,6 @@ All checks raise ApiError. A condition refers to each value by its *slot*, an in
 """
 
 from collections.abc import Sequence
-from collections.abc import Set as AbstractSet
 from itertools import product
 
 from trizone.api.partiql.key_reads import key_reads
@@ -13,7 +12,6 @@ from trizone.api.partiql.statements import Select
 from trizone.dynamo.errors import validation
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.key_rules import SCALARS
-from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.table import KeySchema, Table
 from trizone.dynamo.values import AttributeValue, Item
 
@@ -52,12 +50,11 @@ def check_condition_types(key_condition: tree.Condition, values: Sequence[Attrib
     check_key_types(mistyped_key(key_condition, values, table), table)
 
 
-def check_key_paths(where: tree.Condition | None, keys: KeySchema, rules: AbstractSet[StrictRule]) -> None:
-    """Refuse a path into a key attribute, such as `pk.a`, if `rules` (the setting `strict`) ask to do as DynamoDB."""
-    if StrictRule.PATH_INTO_KEY in rules:
-        for leaf in reversed(tree.leaves_of(where)):
-            if isinstance(leaf, tree.Path) and len(leaf.steps) > 1 and leaf.steps[0] in keys.attributes:
-                raise validation(f"{SCALARS}Key {leaf.steps[0]}")
+def check_key_paths(where: tree.Condition | None, keys: KeySchema) -> None:
+    """Refuse a path into a key attribute, such as `pk.a`."""
+    for leaf in reversed(tree.leaves_of(where)):
+        if isinstance(leaf, tree.Path) and len(leaf.steps) > 1 and leaf.steps[0] in keys.attributes:
+            raise validation(f"{SCALARS}Key {leaf.steps[0]}")
 
 
 def check_one_value_per_key(where: tree.Condition | None, values: Sequence[AttributeValue], keys: KeySchema) -> None:

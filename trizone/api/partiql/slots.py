@@ -24,7 +24,6 @@ from trizone.dynamo.digits import saturated
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.expressions import types
 from trizone.dynamo.expressions.tree import Value
-from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.values import AttributeValue
 
 _SCALE = re.compile(r"[0-9]*(?:\.([0-9]*))?(?:e([+-]?[0-9]+))?", re.IGNORECASE)
@@ -38,14 +37,13 @@ class Slots:
 
     `templates` fill the slots, in order. `checks` run over the filled slots of each request.
 
-    `refusals` has DynamoDB's error for each *strict rule* that the statement breaks: something that Trizone can run but
-    DynamoDB refuses. The error is raised later, and only if the setting `strict` has that rule.
+    `late_error` is the first of the errors that DynamoDB reports only if the statement has no other.
     """
 
     def __init__(self) -> None:
         self.templates: list[values.Template] = []
         self.checks: list[types.Check] = []
-        self.refusals: dict[StrictRule, str] = {}
+        self.late_error = ""
 
     def value(self, term: Term) -> Value:
         """Add a slot for a value. Raises ValidationException if the term is not a value."""
@@ -70,7 +68,7 @@ class Slots:
             case Placeholder(index, token):
                 if in_bag or place != _ROOT:  # DynamoDB allows no `?` inside a list, a map or a bag (PartiQL's set)
                     text = values.BAG_TYPES if in_bag else f"Unsupported data type: Parameter under key {place}"
-                    self.refusals.setdefault(StrictRule.PARAMETER_IN_LITERAL, f"{text} at {token_position(token)}")
+                    self.late_error = self.late_error or f"{text} at {token_position(token)}"
                 return values.Parameter(index)
             case Tuple():
                 return values.map_of(self._pairs(term, place))

@@ -14,11 +14,6 @@ KEYWORDS = {
     "last": "_END_OF_ORDER",
 }  # fmt: skip
 
-# Reserved words that release 0.2.0 accepted as unquoted names. They still are, unless the setting `strict` forbids it.
-TOLERATED = frozenset(
-    ["bigint", "can_cast", "can_lossless_cast", "integer2", "integer4", "integer8", "nulls", "offset"]
-)
-
 # Words that name functions where a bracket follows.
 FUNCTIONS = frozenset(
     """

@@ -6,25 +6,22 @@ update is complete. A `Site` is the cluster at one moment.
 """
 
 # ruff: noqa: ARG002 - the providers share one interface
-from collections.abc import Container, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import Final
 
 from trizone.api import mapping_options as options
 from trizone.api.arns import Arns
-from trizone.api.stacks.model import Definition, PropertyError, Stack, StackResource
+from trizone.api.stacks.model import Definition, PropertyError, StackResource
 from trizone.api.stacks.properties import MAPPING_PROPERTIES, conform
 from trizone.api.stacks.provider import Provider, Site, Step
 from trizone.api.stacks.stages import Stage
 from trizone.api.stacks.table_definition import tags_by_key
 from trizone.api.stacks.table_requests import Requests
 from trizone.cluster.catalog.mappings import MAPPINGS
-from trizone.dynamo.strict import StrictRule
-from trizone.formats.templates.kinds import MAPPING
 
 _DEFAULTS: Final = {
     "FunctionName": "",
-    "StartingPosition": "LATEST",
     "Enabled": True,
     "BatchSize": 100,
     "BisectBatchOnFunctionError": False,
@@ -67,13 +64,7 @@ class MappingProvider(Provider):
         return MAPPINGS.get(site.topology.records, resource.fixed_id) is not None
 
     def replaces(self, old: StackResource, new: Definition) -> bool:
-        if old.definition["EventSourceArn"] != new["EventSourceArn"]:
-            return True
-        if old.definition["StartingPosition"] == new["StartingPosition"]:
-            return False
-        # A changed StartingPosition needs a new mapping, except for a change to LATEST with the same function.
-        # Replacing that mapping would do nothing but lose the records that it has not delivered yet.
-        return bool(new["StartingPosition"] != "LATEST" or old.definition["FunctionName"] != new["FunctionName"])
+        return any(old.definition[name] != new[name] for name in ("EventSourceArn", "StartingPosition"))
 
     def attribute(self, resource: StackResource, name: str, site: Site) -> str | None:
         return _arn(resource, site) if name == "EventSourceMappingArn" else super().attribute(resource, name, site)
@@ -125,7 +116,7 @@ def live_options(resource: StackResource, site: Site) -> Definition:
     return {name: shown.get(name, {}) for name in _DEFAULTS}
 
 
-def is_duplicate(mapping: StackResource, new: Definition, site: Site) -> bool:
+def _is_duplicate(mapping: StackResource, new: Definition, site: Site) -> bool:
     """Return whether the mapping exists, and has the stream and the function of the new definition."""
     live = MAPPINGS.get(site.topology.records, mapping.fixed_id)
     if live is None or live.stream_arn != new["EventSourceArn"]:
@@ -134,12 +125,12 @@ def is_duplicate(mapping: StackResource, new: Definition, site: Site) -> bool:
 
 
 def check_starting_position(old: StackResource, new: Definition, site: Site) -> None:
-    """Refuse a change of StartingPosition with PropertyError, if the setting `strict` asks for that.
+    """Refuse a change of StartingPosition with PropertyError.
 
     On AWS this change fails, because the replacement would be a duplicate until `old` is deleted.
     """
     is_moved = old.definition["StartingPosition"] != new["StartingPosition"]
-    if is_moved and StrictRule.STARTING_POSITION_CHANGE in site.strict_rules and is_duplicate(old, new, site):
+    if is_moved and _is_duplicate(old, new, site):
         raise PropertyError(
             "A mapping of this stream and function already exists, and its StartingPosition cannot change. To "
             "start over without its waiting records, remove it in one update, and add it in the next.",
@@ -147,25 +138,13 @@ def check_starting_position(old: StackResource, new: Definition, site: Site) -> 
         )
 
 
-def rewound_mapping(stack: Stack, new: StackResource, site: Site) -> StackResource | None:
-    """Return the mapping that must be deleted before `new` can read the same stream from its start, or None."""
-    if new.type != MAPPING or new.is_created or new.definition["StartingPosition"] != "TRIM_HORIZON":
-        return None
-    for old in (*stack.resources.values(), *stack.replaced):
-        is_predecessor = old.logical_id == new.logical_id and old.fixed_id != new.fixed_id
-        if is_predecessor and is_duplicate(old, new.definition, site):
-            return old
-    return None
-
-
-def duplicates(resources: Iterable[StackResource], rewound: Container[str], site: Site) -> Iterator[tuple[str, str]]:
+def duplicates(resources: Iterable[StackResource], site: Site) -> Iterator[tuple[str, str]]:
     """Yield (logical id, other mapping) for each unsettled mapping that would share its stream and function.
 
-    The other one is named by its logical id if it is unsettled too, and otherwise by its UUID. The mappings whose UUIDs
-    are in `rewound` do not count, because they are deleted before their replacements are created.
+    The other one is named by its logical id if it is unsettled too, and otherwise by its UUID.
     """
     live = MAPPINGS.all(site.topology.records)
-    pairs = {uuid: (each.stream_arn, each.function_arn) for uuid, each in live.items() if uuid not in rewound}
+    pairs = {uuid: (each.stream_arn, each.function_arn) for uuid, each in live.items()}
     changing = [each for each in resources if not each.is_settled]
     for each in changing:
         function = options.function_arn(each.definition["FunctionName"], _arns(site))

@@ -13,7 +13,7 @@ existing one into the stack. A resource `is_settled` once its creation or update
 is a Lambda event source mapping.
 """
 
-from collections.abc import Container, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Final, NamedTuple
 
@@ -22,7 +22,7 @@ from msgspec.structs import replace
 from trizone.api.scaling.names import derived_id
 from trizone.api.stacks.adoption import adopted, namesakes
 from trizone.api.stacks.losses import TableLoss, losses_by_deletion, losses_by_update
-from trizone.api.stacks.mapping_provider import MappingProvider, check_starting_position, duplicates, rewound_mapping
+from trizone.api.stacks.mapping_provider import MappingProvider, check_starting_position, duplicates
 from trizone.api.stacks.model import (
     TABLE_TYPES,
     Definition,
@@ -46,9 +46,7 @@ from trizone.api.stacks.table_provider import (
     check_new_replicas,
     own_table,
 )
-from trizone.api.stacks.takeover import retention_warnings, taken_over, taken_parts
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.strict import StrictRule
 from trizone.formats.templates import kinds
 from trizone.formats.templates.document import members
 from trizone.formats.templates.policies import denials
@@ -65,10 +63,6 @@ SETTLED: Final = ("CREATE_COMPLETE", "UPDATE_COMPLETE", "UPDATE_ROLLBACK_COMPLET
 """The statuses of a stack that has no unfinished work."""
 _SHOWN_AS: Final = {"Scaling": "AutoScalingSettings"}
 """The keys of a definition that a change set shows under another name."""
-
-
-class ExportConflictError(TemplateError):
-    """The template's exports conflict with the exports or imports of another stack."""
 
 
 class Decision(NamedTuple):
@@ -111,10 +105,6 @@ def decide(
     if old is not None and not provider.replaces(old, definition):
         return Decision(replace(redefined(old, definition), **policies), old, is_new=False)
     new = replace(StackResource(logical_id, declared.type, "", "", definition), **policies)
-    if not template.is_nested(logical_id):
-        existing = taken_over(new, provider, site)
-        if existing is not None:
-            return Decision(existing, old, is_new=False, adopts=True)
     new.physical_id, new.fixed_id = provider.identify(logical_id, definition, str(derived_id(seed, logical_id)), site)
     if new.type in TABLE_TYPES:
         existing = adopted(stack, new, site, is_replacement=old is not None)
@@ -167,14 +157,8 @@ def make_plan(
         outputs = outputs_of(template, deployed)
         _, left_out = template.outputs(deployed)
         plan.warnings += [f"The output {key} is left out: {why}." for key, why in left_out.items()]
-        taken = taken_parts(site, planner.resources.values(), [each.export for each in outputs])
-        taken_exports = {name for each in taken for name in each.exports}
-        if reason := export_conflict(stack, outputs, others, taken_exports):
-            raise ExportConflictError(reason, ("Outputs",))
-        for parent, resources, exports in taken:
-            names = [each.logical_id for each in resources] + [f"the export {each}" for each in sorted(exports)]
-            plan.warnings.append(f"This stack takes over {', '.join(names)} from the stack {parent}. AWS refuses that.")
-            plan.warnings += retention_warnings(resources, planner.resources.values())
+        if reason := export_conflict(stack, outputs, others):
+            raise TemplateError(reason, ("Outputs",))
         is_same_input = replace(wanted, capabilities=[]) == replace(stack.input, capabilities=[], former=[])
         plan.is_empty = not plan.changes and stack.status in SETTLED and is_same_input and outputs == stack.outputs
     # Mask the values of NoEcho parameters in every text that the caller will see.
@@ -187,18 +171,12 @@ def make_plan(
     return plan, planner.losses
 
 
-def export_conflict(
-    stack: Stack, outputs: list[StackOutput], others: list[Stack], taken_exports: Container[str] = ()
-) -> str:
-    """Return why the stack cannot have these outputs, given the other stacks' exports and imports, or "".
-
-    The exports that it takes over count as its own.
-    """
-    own = stack.outputs + [each for other in others for each in other.outputs if each.export in taken_exports]
+def export_conflict(stack: Stack, outputs: list[StackOutput], others: list[Stack]) -> str:
+    """Return why the stack cannot have these outputs, given the other stacks' exports and imports, or ""."""
     wanted = {each.export: each.value for each in outputs if each.export}
-    changed = {each.export for each in own if each.export and wanted.get(each.export) != each.value}
+    changed = {each.export for each in stack.outputs if each.export and wanted.get(each.export) != each.value}
     for other in others:
-        other_exports = {each.export for each in other.outputs if each.export not in taken_exports}
+        other_exports = {each.export for each in other.outputs}
         if taken := wanted.keys() & other_exports:
             return f"Export with name {min(taken)} is already exported by stack {other.name}"
         if used := changed.intersection(other.imports):
@@ -273,17 +251,11 @@ class _Planner:
         A deployment creates mappings after steps that cannot be undone, so it would find the conflict too late.
         """
         mappings = [each for each in self.resources.values() if each.type == kinds.MAPPING]
-        rewound = [old for each in mappings if (old := rewound_mapping(self._stack, each, self._site))]
-        self.plan.irreversible += [f"{each.logical_id}: The function gets all records again." for each in rewound]
-        found = dict(duplicates(mappings, {each.fixed_id for each in rewound}, self._site))
+        found = dict(duplicates(mappings, self._site))
         conflicting = [each for each in self.plan.changes if each.logical_id in found and each.action != "Remove"]
         for change in conflicting:
             change.error = f"A mapping of this stream and function already exists: {found[change.logical_id]}."
             change.path = ("Resources", change.logical_id, "Properties")
-            if self._yields_to(change.logical_id, found[change.logical_id]):
-                self._template.skip(change.logical_id, change.error)
-                self.plan.skipped[change.logical_id] = self.resources.pop(change.logical_id).type
-                self.plan.changes.remove(change)
 
     def _check_removal(self, change: ResourceChange, resource: StackResource, *, retains: bool) -> None:
         """Set the change's error if the resource only seems obsolete, because a part of the template was skipped."""
@@ -302,19 +274,6 @@ class _Planner:
                 skipped_id, reason = successor
                 change.error = f"This would delete the mapping {resource.logical_id} and its records. {reason}"
                 change.path = ("Resources", skipped_id)
-
-    def _yields_to(self, logical_id: str, duplicate: str) -> bool:
-        """Return whether to skip a mapping rather than fail, because `duplicate` has its stream and function.
-
-        That is so if it comes from a nested template, is new to its stream, and the duplicate is outside this stack.
-        """
-        if StrictRule.NESTED_RESOURCE_TWICE in self._site.strict_rules:
-            return False
-        old = self._stack.resources.get(logical_id)
-        if old and old.definition["EventSourceArn"] == self.resources[logical_id].definition["EventSourceArn"]:
-            return False
-        own = {each.fixed_id for each in (*self._stack.resources.values(), *self._stack.replaced)}
-        return self._template.is_nested(logical_id) and duplicate not in own and duplicate not in self.resources
 
     def _unseen(self, logical_id: str) -> tuple[str, str] | None:
         """Return the logical id of a skipped part of the template that may declare this resource, and the reason.

@@ -17,7 +17,6 @@ from trizone.api.stacks.stages import Stage
 from trizone.api.stacks.table_requests import ApiCall
 from trizone.api.tables.table_description import table_arn
 from trizone.cluster.catalog.topology import Topology
-from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.table import Table
 from trizone.formats.templates.names import LocalTable, LocalTables
 
@@ -25,27 +24,17 @@ type DryRun = Callable[[str, dict[str, Any], Table | None], Table | None]
 """Checks an operation's request without effect, and returns the table as it would be afterwards. Raises ApiError."""
 
 
-class NestedParts(NamedTuple):
-    """Resources and names of exports that the stack `parent` has from nested templates or from Amplify."""
-
-    parent: str
-    resources: list[StackResource]
-    exports: set[str]
-
-
 class AdoptionScope(NamedTuple):
     """Which existing tables a deployment may adopt: any if it `is_open`, and else those with these `table_ids`.
 
     `owners` has the names of other stacks, by the TableIds of their tables. `retained` are the names of the tables
-    that this stack, or a deleted one of its name, has left behind on purpose. `nested` is what it may take over from
-    other stacks without being asked to.
+    that this stack, or a deleted one of its name, has left behind on purpose.
     """
 
     is_open: bool = False
     table_ids: frozenset[str] = frozenset()
     owners: Mapping[str, str] = {}
     retained: frozenset[str] = frozenset()
-    nested: tuple[NestedParts, ...] = ()
 
     def allows(self, table: Table) -> bool:
         """Return whether the caller has asked to adopt this table."""
@@ -64,7 +53,6 @@ class Site(NamedTuple):
     stack_name: str
     tags: Mapping[str, str]
     adoption: AdoptionScope = AdoptionScope()
-    strict_rules: frozenset[StrictRule] = frozenset()
 
     def table(self, name: str, table_id: str) -> Table | None:
         """Return the table with this name and TableId, or None if it is missing or another table has the name."""

@@ -32,7 +32,7 @@ from trizone.dynamo.table import Index, KeySchema, ScalarType, Table, Throughput
 from trizone.dynamo.throughput_changes import changed_throughput
 
 BUILD_S_MIN = 1.0
-"""For how long a strict cluster takes a new global index to be under way, although a small one is finished at once."""
+"""For how long a new global index counts as under way, although a small one is finished at once."""
 ALLOCATION_S_MAX = 60.0
 """A new vector index whose backfill has not begun after this many seconds counts as stuck."""
 _IN_USE = "Attempt to change a resource which is still in use: "

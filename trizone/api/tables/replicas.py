@@ -26,7 +26,7 @@ from trizone.cluster.settings import DEFAULT_ACCOUNT_ID
 from trizone.dynamo.definition.field_rules import Scope, differ_in
 from trizone.dynamo.errors import ApiError, resource_in_use, validation
 from trizone.dynamo.link_states import explanation
-from trizone.dynamo.regions import PRESENT, made_global, next_since, receiving_regions, replica_of, with_entry
+from trizone.dynamo.regions import PRESENT, made_global, next_since, replica_of, with_entry
 from trizone.dynamo.scaling import with_inherited_targets
 from trizone.dynamo.table import Journal, RegionReplica, Table
 
@@ -256,17 +256,10 @@ def describe_replicas(table: Table) -> dict[str, Any]:
         for replica in table.replicas
         if replica.state == "CREATION_FAILED"
     ]
-    # DynamoDB omits EVENTUAL, but Trizone's earlier releases show it.
-    is_eventual = bool(receiving_regions(table) if table.ended_journal else found or failed)
-    consistency = ""
-    if table.journal:
-        consistency = "STRONG"
-    elif is_eventual:
-        consistency = "EVENTUAL"
     members = {
         "Replicas": found + failed,
         "GlobalTableWitnesses": witnesses_of(table),
-        "MultiRegionConsistency": consistency,
+        "MultiRegionConsistency": "STRONG" if table.journal else "",  # DynamoDB omits EVENTUAL
     }
     if table.global_version != "2019.11.21" or not any(members.values()):
         return {}

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from trizone.cli.stacks.actions import say, source_of
 from trizone.dynamo.errors import ApiError, suppress_api_errors
-from trizone.errors import ClientError, CommandError, RefusedError, SetupError
+from trizone.errors import ClientError, CommandError, SetupError
 from trizone.formats.templates import kinds
 from trizone.formats.templates.files.functions import TemplateHandler, handlers
 from trizone.formats.templates.files.project import fingerprints, project_folder
@@ -63,14 +63,7 @@ class _DeployedTemplate:
         self._arguments = arguments
         self._router = router
         client = StackClient(router)
-        try:
-            self._resolve(client, reads_nested=True)
-        except (RefusedError, TemplateError) as error:  # the deployment may have left out the nested stacks, too
-            try:
-                self._resolve(client, reads_nested=False)
-            except RefusedError, TemplateError:
-                raise error from None
-            say(f"The nested stacks are left out. {error}")
+        self._resolve(client)
         # Projects may share a default stack name. Fingerprints identify the folder from which a stack was deployed.
         if not arguments.name and is_from_elsewhere(self._stack, fingerprints(self._loaded.folder)):
             self._check_project(client)
@@ -88,10 +81,10 @@ class _DeployedTemplate:
             raise CommandError(f"{cause} {advice}", code=1)
         say(f"Warning: The stack {name} was deployed from another folder, and the handlers take its records. {advice}")
 
-    def _resolve(self, client: StackClient, *, reads_nested: bool) -> None:
+    def _resolve(self, client: StackClient) -> None:
         """Load the template, find its stack, and evaluate the template for it. Raises CommandError without a stack."""
         arguments = self._arguments
-        self._loaded = client.load(source_of(arguments), reads_nested=reads_nested)
+        self._loaded = client.load(source_of(arguments))
         name = arguments.name or self._loaded.name
         stack = client.find(name)
         if stack is None or stack["StackStatus"] == REVIEW:

@@ -43,7 +43,7 @@ class Survey(msgspec.Struct, frozen=True):
     unmatched_denies: list[str] = []
     """A sentence for each policy with a Deny whose action, resource or principal never matches."""
     ambiguous_policies: list[str] = []
-    """A line for each policy of a user whose meaning depends on a strict rule."""
+    """A line for each policy of a user whose meaning has changed."""
     expiring_certificates: list[bytes] = []
     """Each ExpiringCertificate of the command that took the survey."""
     disk_use: list[bytes] = []

@@ -18,7 +18,6 @@ from trizone.dynamo.access.policy import Statement, condition_keys, policy_of
 from trizone.dynamo.access.readings import in_force
 from trizone.dynamo.access.user import User
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.strict import StrictRule
 
 SESSIONS_MAX = 1_024
 APPLICABLE_MAX = 4_096
@@ -66,7 +65,6 @@ class Account:
     account_id: str
     created: float = 0.0
     """0 for a user of the credentials file."""
-    strict_rules: frozenset[StrictRule] = frozenset()
     arn: str = ""
     context: dict[str, tuple[str, ...]] = field(default_factory=dict)
     cached_allows: set[tuple[str, str, str | None]] = field(default_factory=set)
@@ -76,9 +74,7 @@ class Account:
     def __post_init__(self) -> None:
         self.context = principal_context(self.name, self.account_id)
         (self.arn,) = self.context["aws:principalarn"]
-        self.statements = tuple(
-            statement.bound(self.context) for statement in in_force(self.statements, self.strict_rules)
-        )
+        self.statements = tuple(statement.bound(self.context) for statement in in_force(self.statements))
 
     def applicable(self, action: str, resource: str) -> Applicable:
         """Return the statements that match this action and resource, and their condition keys.
@@ -115,13 +111,11 @@ class Credentials:
         known: Iterable[KnownKey],
         wall: Callable[[], float],
         account_id: str = DEFAULT_ACCOUNT_ID,
-        strict_rules: frozenset[StrictRule] = frozenset(),
     ) -> None:
         self._users = users
         self._keyring = keyring
         self._known = tuple(known)
         self._account_id = account_id
-        self._strict_rules = strict_rules
         self._wall = wall
         self._loaded_users: Mapping[int, CatalogUser] | None = None
         self._keys: dict[str, Key] = {}
@@ -182,18 +176,18 @@ class Credentials:
         self._accounts = {}
         self._keys = {}
         for record in users.values():
-            account = self._accounts[record.user.name] = _account(record.user, self._account_id, self._strict_rules)
+            account = self._accounts[record.user.name] = _account(record.user, self._account_id)
             for key in record.user.keys:
                 old = before.get(key.id)
                 secret = old.secret if old is not None and old.encrypted == key.secret else b""
                 self._keys[key.id] = Key(account, key.secret, secret, key.disabled)
         for known in self._known:  # the operator's file wins
-            account = _account(known.user, self._account_id, self._strict_rules)
+            account = _account(known.user, self._account_id)
             self._accounts[known.user.name] = account
             self._keys[known.id] = Key(account, b"", known.secret.encode())
 
 
-def _account(user: User, account_id: str, strict_rules: frozenset[StrictRule]) -> Account:
+def _account(user: User, account_id: str) -> Account:
     """Return the user with compiled policies.
 
     An unreadable policy, perhaps from a newer version, denies everything, because it may contain a Deny.
@@ -205,4 +199,4 @@ def _account(user: User, account_id: str, strict_rules: frozenset[StrictRule]) -
     except ApiError as error:
         _log.error("user %s may do nothing: %s", user.name, error.message)
         statements = []
-    return Account(user.name, user.admin, tuple(statements), account_id, user.created, strict_rules)
+    return Account(user.name, user.admin, tuple(statements), account_id, user.created)

@@ -1,53 +1,27 @@
-"""Applies the strict rules that change what a policy means, so that no upgrade lifts a stored restriction.
+"""Reads a variable in a policy without the current Version as plain text, as IAM does, and lifts no restriction.
 
-A policy does not record the release that it was written for. So what an Allow grants follows the rules in force, and a
-Deny holds both with and without each of them. So do the exclusions of an Allow: its NotResource and its negated
-conditions. A new rule of this kind needs only an entry in `READINGS`.
+Release 0.7.0 and earlier ones filled such a variable in, and a policy does not record the release that it was written
+for. So what an Allow grants follows IAM, and a Deny holds under both readings. So do the exclusions of an Allow: its
+NotResource and its negated conditions.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import lru_cache
-from typing import Final, NamedTuple
+from typing import Final
 
 from trizone.dynamo.access.condition_keys import named_policies, readable_statements
 from trizone.dynamo.access.policy import VERSIONS, Policy, Statement
 from trizone.dynamo.access.user import User
-from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.table import Table
 
 CACHED_POLICIES_MAX: Final = 4_096
 """A live status asks about every policy again and again."""
 
 
-class PolicyReading(NamedTuple):
-    """How a strict rule reads a statement, that change in words, and how to write a policy that it leaves alone."""
-
-    rule: StrictRule
-    read: Callable[[Statement], Statement]
-    marker: str
-    """A text that every affected document has, which saves the status the parsing of most policies."""
-    change: str
-    remedy: str
-
-
-READINGS: Final = (
-    PolicyReading(
-        StrictRule.VARIABLE_WITHOUT_VERSION,
-        Statement.as_in_iam,
-        "${",
-        "its variables are plain text",
-        f'Add "Version": "{VERSIONS[0]}" to the policy.',
-    ),
-)
-
-
-def in_force(policy: Policy, strict_rules: frozenset[StrictRule]) -> Policy:
-    """Return the statements that a cluster with these rules evaluates for a policy."""
-    for reading in READINGS:
-        if reading.rule in strict_rules:
-            policy = tuple(kept for each in policy for kept in _keeping_restrictions(each, reading.read(each)))
-    return policy
+def in_force(policy: Policy) -> Policy:
+    """Return the statements that are evaluated for a policy."""
+    return tuple(kept for each in policy for kept in _keeping_restrictions(each, each.as_in_iam()))
 
 
 def _keeping_restrictions(earlier: Statement, later: Statement) -> Policy:
@@ -64,16 +38,14 @@ def _keeping_restrictions(earlier: Statement, later: Statement) -> Policy:
 
 
 def ambiguities(statement: Statement) -> Iterator[str]:
-    """Yield a warning for each strict rule that changes the statement's meaning."""
-    for reading in READINGS:
-        if reading.read(statement) != statement:
-            effect = ", and this Deny holds under both readings" if statement.deny else ""
-            change = f"with the setting strict, {reading.change} since version {reading.rule.since}"
-            yield f"{change}{effect}. {reading.remedy}"
+    """Yield a warning if the statement has variables that earlier releases filled in."""
+    if statement.as_in_iam() != statement:
+        effect = ", and this Deny also holds with them filled in" if statement.deny else ""
+        yield f'its variables are plain text, as on AWS{effect}. Add "Version": "{VERSIONS[0]}" to the policy.'
 
 
 def ambiguous_policies(users: Iterable[User], tables: Iterable[Table]) -> list[str]:
-    """Return a line for each stored policy whose meaning depends on a strict rule."""
+    """Return a line for each stored policy whose meaning has changed."""
     found = set()
     for name, document, owner in named_policies(users, tables):
         if may_be_ambiguous(document) and (warning := _first_ambiguity(document, of_resource=bool(owner))):
@@ -82,9 +54,9 @@ def ambiguous_policies(users: Iterable[User], tables: Iterable[Table]) -> list[s
 
 
 def may_be_ambiguous(text: str) -> bool:
-    """Return False if JSON certainly has no policy whose meaning depends on a strict rule."""
-    # A Unicode escape could spell a marker too.
-    return "\\u" in text or any(each.marker in text for each in READINGS)
+    """Return False if JSON certainly has no policy whose meaning has changed."""
+    # A Unicode escape could spell the start of a variable too.
+    return "\\u" in text or "${" in text
 
 
 @lru_cache(maxsize=CACHED_POLICIES_MAX)

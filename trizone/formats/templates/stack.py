@@ -168,16 +168,6 @@ class StackTemplate:
     def warnings(self) -> list[str]:
         return list(self._warnings)
 
-    def is_nested(self, logical_id: str) -> bool:
-        """Return whether the resource comes from a nested stack or from Amplify."""
-        return bool(kinds.origin(self._names.resources.get(logical_id)))
-
-    def skip(self, logical_id: str, note: str) -> None:
-        """Skip one of `resources` after all, with a warning."""
-        self._notes[logical_id] = note
-        self.skipped.append(SkippedResource(logical_id, self.resources.pop(logical_id).type, note))
-        self._warn(f"The resource is skipped. {note}", ("Resources", logical_id))
-
     def properties(self, logical_id: str, deployed: Deployed) -> dict[str, Any]:
         """Evaluate a resource's properties. `deployed` supplies the values of the resources that they refer to."""
         with self._reading(deployed):

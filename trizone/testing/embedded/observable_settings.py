@@ -11,7 +11,6 @@ from trizone.testing.embedded.services import KEY_SETTINGS
 
 ROUTER_SETTINGS = (
     "account_id",
-    "strict",
     "capture_values",
     "index_wait_seconds",
     "retry_seconds",

@@ -10,7 +10,6 @@ from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
 from trizone.cluster.runtime.text_decoding import is_utf16
-from trizone.dynamo.strict import StrictRule
 from trizone.errors import SetupError
 from trizone.testing.handlers.interpreters import default_python
 from trizone.testing.handlers.layers import Layer
@@ -73,7 +72,6 @@ class Handler:
     project: Path | None = None
     lambda_runtime: str = ""
     memory_mb: int = 128
-    strict_rules: frozenset[StrictRule] = frozenset()
 
     @property
     def command(self) -> list[str]:

@@ -14,7 +14,6 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, Final
 
-from trizone.dynamo.strict import StrictRule
 from trizone.testing.handlers.definition import Handler
 from trizone.testing.handlers.layers import merge_layers, module_folders, relocated
 from trizone.testing.handlers.python_runner import SETTINGS_VARIABLE, in_code
@@ -44,11 +43,7 @@ class Launch:
         }
         layered: list[str] = []  # the layers' folders of modules
         libraries = [str(folder) for folder in handler.libraries]
-        # Strict rules are optional imitations of AWS's behaviour. These two concern Node handlers with a callback.
-        settings: dict[str, Any] = {
-            "refusesCallbacks": StrictRule.CALLBACK_ON_NODE_24 in handler.strict_rules,
-            "waitsForKept": StrictRule.KEPT_OPEN_AFTER_CALLBACK in handler.strict_rules,
-        }
+        settings: dict[str, Any] = {}
         if handler.hides_system_packages:
             settings["hidesSystemPackages"] = True
         self._rewrite_search_paths(lambda path: in_code(path, str(code.folder)))

@@ -11,7 +11,6 @@ import { pathToFileURL } from "node:url";
 import { inspect, types } from "node:util";
 
 import { bundle } from "./node_bundle.mjs";
-import { beginCall, holdKept, keepAll, releaseKept, trackResources } from "./node_kept.mjs";
 import { installPaths, isMistakenForModule, relocated } from "./node_paths.mjs";
 import { requireSource } from "./node_typescript.mjs";
 
@@ -20,17 +19,15 @@ const settings = JSON.parse(env._TRIZONE_RUNNER);
 const base = `http://${env.AWS_LAMBDA_RUNTIME_API}/2018-06-01/runtime/`;
 const agent = new http.Agent({ keepAlive: true });
 const send = http.request; // a handler may replace it, to trace or to mock its own requests
-const { clearTimeout, setInterval, setTimeout } = globalThis; // likewise
+const { clearTimeout, setTimeout } = globalThis; // likewise
 const require = createRequire(path.resolve("handler.js"));
 const lacksCallbacks = /nodejs(\d+)/.exec(env.AWS_EXECUTION_ENV)?.[1] >= 24;
 const NO_CALLBACKS = "Lambda has no callbacks from Node.js 24 on; write an async handler with at most two parameters.";
 const BEFORE_TIMEOUT_MS = 250;
-const RELEASE_EVERY_MS = 5;
 let errorRoute = "init/error"; // where a fatal error is posted; "" between calls
 let posting; // the request that posts the latest call's answer
 let failing; // after a fatal error: the last request before the exit
 let whenIdle; // called when the event loop has no more work
-let hasWarned; // see warnOfCallbacks
 let hasExplained; // see explainWait
 
 function request(route, body) {
@@ -66,11 +63,6 @@ function fail(error, type) {
   if (!errorRoute) console.error(error);
   failing ??= Promise.resolve(errorRoute ? request(errorRoute, described(error, type)) : posting);
   return failing.then(() => process.exit(1));
-}
-
-function warnOfCallbacks() {
-  if (lacksCallbacks && !hasWarned) console.warn(`Warning: ${NO_CALLBACKS}`);
-  hasWarned = true;
 }
 
 // Returns the module's exports in both forms, because Node finds only some exports of CommonJS by name.
@@ -125,10 +117,7 @@ async function load() {
     const why = found.some(Boolean) ? "is not a function" : "is undefined or not exported";
     throw named("Runtime.HandlerNotFound", `${env._HANDLER} ${why}`);
   }
-  if (lacksCallbacks && handler.length >= 3) {
-    if (settings.refusesCallbacks) throw named("Runtime.CallbackHandlerDeprecated", NO_CALLBACKS);
-    warnOfCallbacks();
-  }
+  if (lacksCallbacks && handler.length >= 3) throw named("Runtime.CallbackHandlerDeprecated", NO_CALLBACKS);
   return handler;
 }
 
@@ -151,39 +140,20 @@ function explainWait() {
   const pending = [...new Set(process.getActiveResourcesInfo?.())].filter((kind) => kind !== "PipeWrap");
   console.warn(
     `Warning: The handler has called back, but on Lambda the call lasts until nothing is pending (${pending.join(", ")}).`,
-    ...(settings.waitsForKept ? [] : ["It would time out there. Without strict, it counts as a success."]),
     "End that work, or set context.callbackWaitsForEmptyEventLoop = false.",
   );
 }
 
-// Calls `end` once the work that is pending after a callback is done. Returns the timers of this wait.
+// Calls `end` once the work that is pending after a callback is done. Returns the timer that explains a timeout.
 function awaitPendingWork(context, end) {
-  const beforeTimeout = (act) => setTimeout(act, Math.max(1, context.getRemainingTimeInMillis() - BEFORE_TIMEOUT_MS)).unref();
-  if (settings.waitsForKept) {
-    whenIdle = end;
-    return [beforeTimeout(explainWait)];
-  }
-  // The interval may find a connection busy between the moment at which the loop is idle and `whenIdle`.
-  let isBusyAgain = false;
-  const release = () => (isBusyAgain = releaseKept() || isBusyAgain);
-  whenIdle = () => {
-    if (!release()) end();
-    isBusyAgain = false;
-  };
-  const stopWaiting = () => {
-    keepAll();
-    holdKept();
-    explainWait();
-    end();
-  };
-  return [beforeTimeout(stopWaiting), setInterval(release, RELEASE_EVERY_MS).unref()];
+  whenIdle = end;
+  return setTimeout(explainWait, Math.max(1, context.getRemainingTimeInMillis() - BEFORE_TIMEOUT_MS)).unref();
 }
 
 // Calls the handler. The first answer counts, whether it comes from the promise, the callback or the context.
 function call(handler, event, context) {
   let isAnswered = false;
-  let timers = [];
-  beginCall();
+  let timer;
   return new Promise((resolve, reject) => {
     const answering = (succeed) => (error, result) => {
       if (isAnswered) return;
@@ -195,32 +165,21 @@ function call(handler, event, context) {
     const succeed = (result) => done(null, result);
     const failed = (error) => done(error ?? "handled");
     const callback = answering((result) => {
-      if (context.callbackWaitsForEmptyEventLoop) timers = awaitPendingWork(context, () => resolve(result));
+      if (context.callbackWaitsForEmptyEventLoop) timer = awaitPendingWork(context, () => resolve(result));
       else resolve(result);
     });
-    const warning = (answer) => (...given) => {
-      warnOfCallbacks();
-      return answer(...given);
-    };
     const unsettled = () => failed(named("Runtime.NodeJsExit", "The handler's promise was never settled"));
-    const hasCallbacks = !(lacksCallbacks && settings.refusesCallbacks);
-    whenIdle = handler.constructor.name === "AsyncFunction" || !hasCallbacks ? unsettled : () => succeed(null);
-    if (hasCallbacks) {
-      const answers = { done: warning(done), succeed: warning(succeed), fail: warning(failed) };
-      Object.assign(context, answers, { callbackWaitsForEmptyEventLoop: true });
-    }
+    whenIdle = handler.constructor.name === "AsyncFunction" || lacksCallbacks ? unsettled : () => succeed(null);
+    if (!lacksCallbacks) Object.assign(context, { done, succeed, fail: failed, callbackWaitsForEmptyEventLoop: true });
     try {
-      const result = hasCallbacks ? handler(event, context, warning(callback)) : handler(event, context);
-      // Before Node.js 24, Lambda ignores a result that is no promise.
-      const isResult = !hasCallbacks || (lacksCallbacks && handler.length < 3 && result?.constructor === Object);
+      const result = lacksCallbacks ? handler(event, context) : handler(event, context, callback);
       if (typeof result?.then === "function") result.then(succeed, failed);
-      else if (isResult) succeed(result);
+      else if (lacksCallbacks) succeed(result); // before Node.js 24, Lambda ignores a result that is no promise
     } catch (error) {
       failed(error);
     }
   }).finally(() => {
-    timers.forEach(clearTimeout);
-    if (holdKept()) explainWait();
+    clearTimeout(timer);
     isAnswered = true;
     whenIdle = undefined;
   });
@@ -240,7 +199,6 @@ function prepareProcess() {
     HttpResponseStream: { from: (stream) => stream },
   };
   installPaths(settings);
-  if (!settings.waitsForKept) trackResources();
 }
 
 async function main() {

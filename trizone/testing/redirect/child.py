@@ -41,10 +41,9 @@ class ServerProcess:
     outside: ClassVar[tuple[str, str] | None] = None
     """The Python and the PYTHONPATH of Trizone's installation, if that is not in this process's environment."""
 
-    def __init__(self, *, strict: bool, repairs: bool = False) -> None:
+    def __init__(self, *, repairs: bool = False) -> None:
         if reason := _why_unable_to_run():
             raise RuntimeError(reason)
-        self.is_strict = strict
         self.repairs = repairs
         self._start()
 
@@ -59,7 +58,7 @@ class ServerProcess:
             # The suite's settings for coverage and warnings are not meant for the server.
             left_out = ("COV", "PYTHONHOME", "PYTHONW") if self.outside else ("COV", "PYTHONW")
             inherited = {name: value for name, value in os.environ.items() if not name.startswith(left_out)}
-            arguments = [dumps(value) for value in (*descriptors, self.is_strict, self.repairs)]
+            arguments = [dumps(value) for value in (*descriptors, self.repairs)]
             self._process = subprocess.Popen(
                 [python, "-P", "-m", "trizone.cli.suite_server", *arguments],
                 stdin=subprocess.DEVNULL,

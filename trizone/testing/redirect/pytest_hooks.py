@@ -29,7 +29,6 @@ class SuitePlugin:
     """The pytest plugin. `seed_of` finds a test's seed. With `resets`, each test's tables end with it."""
 
     def __init__(self, run: SuiteRun, seed_of: Callable[[pytest.FixtureRequest], Path | None], *, resets: bool) -> None:
-        self.is_strict = run.process.is_strict
         self._run = run
         self._seed_of = seed_of
         self._resets = resets

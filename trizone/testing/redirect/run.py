@@ -33,20 +33,20 @@ OFF: Final = "trizone_off"
 class SuiteRun:
     """A test run, whose requests go to its server until `close`. `warnings` and `has_failed` are for the summary.
 
-    A run `for_ci` hides the user's credentials, and its runner fails if no request arrives. A `lenient` run is not
-    strict, and repairs the table definitions that only moto accepts. `definitions` has the summary's line for each.
+    A run `for_ci` hides the user's credentials, and its runner fails if no request arrives. A `lenient` run repairs
+    the table definitions that only moto accepts. `definitions` has the summary's line for each.
     """
 
     current: ClassVar[SuiteRun | None] = None
 
-    def __init__(self, *, strict: bool = True, lenient: bool = False, for_ci: bool = False) -> None:
+    def __init__(self, *, lenient: bool = False, for_ci: bool = False) -> None:
         self.for_ci = for_ci
         self.has_failed = False
         self.warnings: list[str] = []
         self.definitions: dict[str, str] = {}
         stack = ExitStack()
         self._stack = stack
-        self.process = ServerProcess(strict=strict and not lenient, repairs=lenient)
+        self.process = ServerProcess(repairs=lenient)
         stack.callback(self.process.close)
         patches = Patches()
         self.patches = patches

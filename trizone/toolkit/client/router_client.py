@@ -9,7 +9,7 @@ from typing import Any, Final, get_type_hints
 
 import msgspec
 
-from trizone.api.http.messages import CLUSTER_HEADER, HEALTH_HEADER, STRICT_HEADER, cluster_tag
+from trizone.api.http.messages import CLUSTER_HEADER, HEALTH_HEADER, cluster_tag
 from trizone.cluster.clients.commands import PATH as COMMANDS_PATH
 from trizone.cluster.clients.commands import AdminCommand
 from trizone.cluster.faults.model import PATH as FAULTS_PATH
@@ -19,7 +19,6 @@ from trizone.cluster.monitoring.hot_keys import HotKeys
 from trizone.cluster.monitoring.kept_requests import PATH as KEPT_PATH
 from trizone.dynamo.errors import NOT_AN_API_ERROR, ApiError
 from trizone.dynamo.reasons import Reason
-from trizone.dynamo.strict import StrictRule, rules_in_force
 from trizone.errors import AccessError, ClientError, NoRouterError, RefusedError, UnreachableError
 from trizone.toolkit.client.dynamo_client import DynamoClient
 from trizone.toolkit.client.server_routes import CLOCK_PATH, RESET_PATH
@@ -137,12 +136,6 @@ class RouterClient(DynamoClient):
                 return content
         reason = (problem.strerror or problem) if isinstance(problem, OSError) else "the exchange is not valid HTTP"
         raise NoRouterError(f"No Trizone router answers at {self.endpoint}: {reason}.")
-
-
-def strict_rules_of(router: RouterClient) -> frozenset[StrictRule]:
-    """Ask the router which rules its setting `strict` has turned on. This needs no permission. Raises ClientError."""
-    router.probe()
-    return rules_in_force(is_strict=STRICT_HEADER in router.headers)
 
 
 def client_error(error: ApiError, advice: str = "") -> ClientError:

@@ -206,7 +206,7 @@ class Status:
     unmatched_denies: tuple[str, ...] = ()
     """A sentence for each stored policy with a Deny whose action, resource or principal never matches."""
     ambiguous_policies: tuple[str, ...] = ()
-    """A line for each stored policy whose meaning depends on a strict rule."""
+    """A line for each stored policy whose meaning has changed."""
     events: tuple[tuple[float, str], ...] = ()
     """The Unix time and the text of the latest failures and elections."""
     clocks: tuple[ClockProblem, ...] = ()

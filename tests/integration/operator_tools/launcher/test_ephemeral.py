@@ -5,6 +5,7 @@ from pathlib import Path
 from unittest.mock import patch
 
 from tests.integration.operator_tools.launcher.calls import create_table, found, put
+from tests.support.endpoint import LIVE_EXPORTS
 from tests.support.waiting import eventually
 from trizone import Cluster
 
@@ -35,7 +36,7 @@ def test_only_the_archive_is_synced(tmp_path: Path) -> None:
     with (
         patch("os.fsync", sync),
         patch("os.fdatasync", sync),
-        Cluster(settings={"archive": archive.as_uri()}) as cluster,
+        Cluster(settings={"archive": archive.as_uri(), **LIVE_EXPORTS}) as cluster,
     ):
         client = cluster.client()
         create_table(client)

@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from tests.support.sources import ROOT
-from tests.support.suites.running import PYTEST, run_python, run_suite
+from tests.support.suites.running import PYTEST, run_suite
 
 SUITE = "lax_fixtures.py"
 CORRECTIONS = [
@@ -17,25 +17,6 @@ CORRECTIONS = [
 WARNING = "Warning: repaired a definition that DynamoDB refuses: "
 ADVICE = "moto accepts these table definitions, but DynamoDB does not. Correct them, or add "
 slow = pytest.mark.slow
-EXPECTING_A_REFUSAL = """
-import os, unittest, boto3
-
-class Test(unittest.TestCase):
-    def test_it(self):
-        client = boto3.client("dynamodb")
-        self.assertNotIn("x-trizone-strict", health(os.environ["AWS_ENDPOINT_URL_DYNAMODB"]))
-        with self.assertRaisesRegex(client.exceptions.ClientError, "ValidationException"):
-            client.create_table(
-                TableName="pets",
-                BillingMode="PAY_PER_REQUEST",
-                KeySchema=[{"AttributeName": "id", "KeyType": "HASH"}],
-                AttributeDefinitions=[{"AttributeName": "id", "AttributeType": "String"}],
-            )
-
-def health(endpoint):
-    from urllib.request import ProxyHandler, Request, build_opener
-    return build_opener(ProxyHandler({})).open(Request(endpoint, headers={"x-trizone-health": "1"})).headers
-"""
 
 
 def site(comment):
@@ -73,30 +54,13 @@ def test_without_the_option_the_summary_names_the_line_the_correction_and_the_op
 @slow
 @pytest.mark.parametrize(
     ("options", "heading"),
-    [(["--lenient"], WARNING), ([], f"{ADVICE}--lenient:\n  "), (["--set", "strict=false"], f"{ADVICE}--lenient:\n  ")],
-    ids=["lenient", "strict", "not strict"],
+    [(["--lenient"], WARNING), ([], f"{ADVICE}--lenient:\n  "), (["--set", "strict=false"], WARNING)],
+    ids=["lenient", "default", "strict off"],
 )
 def test_only_the_option_of_trizone_run_repairs(tmp_path, options, heading):
     output = run_suite(tmp_path, "trizone", "run", *options, "--", sys.executable, SUITE)
     assert re.search(rf"{heading}table pets-\S+: {CORRECTIONS[2]}", output), output
     assert ("Traceback" in output) == (heading != WARNING)
-
-
-@pytest.mark.extended_once
-@pytest.mark.parametrize(
-    "words",
-    [
-        (*PYTEST, "--trizone", "--trizone-no-strict"),
-        (*PYTEST, "--trizone", "-o", "trizone_no_strict=true"),
-        ("trizone.unittest", "--trizone-no-strict"),
-        ("trizone", "run", "--pytest", "--", sys.executable, "-m", "pytest", "--trizone-no-strict"),
-    ],
-    ids=["pytest", "configuration", "unittest", "run"],
-)
-def test_a_suite_can_turn_strict_off_and_still_expect_a_definition_to_be_refused(tmp_path, words):
-    (tmp_path / "test_it.py").write_text(EXPECTING_A_REFUSAL)
-    ended = run_python(tmp_path, *words, "test_it.py")
-    assert (ended.returncode, "Trizone served 1 request" in ended.stdout) == (0, True), ended.stdout
 
 
 @slow

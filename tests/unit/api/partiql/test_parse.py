@@ -158,9 +158,6 @@ def test_assignments(text: str, action: Any) -> None:
         ("<<2, 10, 1>>", {"NS": ["1", "2", "10"]}),
         ("<<'b', 'a'>>", {"SS": ["a", "b"]}),
         ("?", {"B": "AQ=="}),
-        ("[?, 1]", {"L": [{"B": "AQ=="}, {"N": "1"}]}),
-        ("{'k': ?}", {"M": {"k": {"B": "AQ=="}}}),
-        ("<<?>>", {"BS": ["AQ=="]}),
     ],
 )
 def test_values(text: str, value: Any) -> None:
@@ -169,10 +166,10 @@ def test_values(text: str, value: Any) -> None:
 
 
 def test_parameters_are_numbered_as_written_and_canonical() -> None:
-    parsed = parse("UPDATE t SET a = ?, b = [?, 'x'] WHERE c = ?")
+    parsed = parse("UPDATE t SET a = ?, b = ? WHERE c = ?")
     assert parsed.fill([{"N": "1.0"}, {"S": "p"}, {"NS": ["2", "1"]}]) == [
         {"N": "1"},
-        {"L": [{"S": "p"}, {"S": "x"}]},
+        {"S": "p"},
         {"NS": ["1", "2"]},
     ]
 

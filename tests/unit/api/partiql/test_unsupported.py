@@ -4,7 +4,6 @@ import pytest
 
 from trizone.api.partiql.parse import parse
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.strict import StrictRule
 
 WHERE = "SELECT * FROM orders WHERE "
 OPERATOR = "Unsupported operator in Condition Expression. Operator: "
@@ -59,7 +58,7 @@ ORDER = "Argument to ORDER BY must be of type VariableReference. Type: "
 )
 def test_the_error_names_the_cause(statement, text):
     with pytest.raises(ApiError) as error:
-        parse(statement, set(StrictRule))
+        parse(statement)
     assert error.value.message == text
 
 

@@ -198,11 +198,11 @@ def test_plugins_that_change_tables_are_named(tmp_path):
         ("${cf:base-dev.Absent, 'other'}", "other", 1),
         ("${param:fromCompose}", "given-x", 0),
         ("${cf:base-dev.Absent, cf:base-dev.Name}", "given", 1),
-        ("${cf:base-dev.Name, 'other'}", "other", 1),
+        ("${cf:base-dev.Name, 'other'}", "given", 0),
         ("${cf:base-dev.Name, 'given'}-y", "given-y", 0),
-        ("${opt:name, ${cf:base-dev.Name}, 'other'}", "other", 1),
-        ("${cf:base-dev.Name, 'other'}-${cf:base-dev.Name}", "other-given", 1),
-        ("${param:fromCompose, 'other'}", "other", 1),
+        ("${opt:name, ${cf:base-dev.Name}, 'other'}", "given", 0),
+        ("${cf:base-dev.Name, 'other'}-${cf:base-dev.Name}", "given-given", 0),
+        ("${param:fromCompose, 'other'}", "given-x", 0),
         ("${param:fromCompose, 'given-x'}", "given-x", 0),
         ("${param:absent, 'other'}", "other", 0),
     ],
@@ -220,16 +220,12 @@ def test_a_service_reads_the_outputs_of_other_stacks(tmp_path, written, name, wa
         load(tmp_path)
 
 
-def test_compose_renames_a_stack_only_by_the_parameter_that_the_warning_names(tmp_path):
+def test_compose_names_a_stack(tmp_path):
     service = {"service": "app", "provider": {"stackName": "${param:name}"}}
     compose = {"services": {"app": {"path": "app", "params": {"name": "live"}}}}
     write(tmp_path, {"serverless-compose.yml": compose, "app/serverless.json": service})
     loaded = load(tmp_path / "app")
-    parameter = loaded.document.warnings[0].split()[-1].removesuffix(".")
-    assert (loaded.name, load(tmp_path / "app", LoadOptions(parameters={parameter: "live"})).name) == (
-        "app-dev",
-        "live",
-    )
+    assert (loaded.name, loaded.is_named_by_settings) == ("live", True)
 
 
 def test_clones_of_one_repository_are_one_project(tmp_path):

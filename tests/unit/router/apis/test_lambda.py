@@ -20,7 +20,7 @@ from trizone.dynamo.triggers.batches import NotCalled, Raised, Returned
 from trizone.dynamo.triggers.mappings import EventSourceMapping
 from trizone.router.access.authorization import UnknownTable
 from trizone.router.admin.policy_lint import policy_warnings
-from trizone.router.apis.lambda_.shapes import REFUSED, SERVICE, SHAPES, check_members
+from trizone.router.apis.lambda_.shapes import REFUSED, SERVICE, SHAPES
 from trizone.router.triggers.invoke import judge
 
 ARNS = Arns("us-east-1", "000000000000")
@@ -46,10 +46,6 @@ def created(**members):
 def test_each_member_of_lambdas_model_is_applied_or_refused(operation):
     members = botocore.session.get_session().get_service_model("lambda").operation_model(operation).input_shape.members
     own = SHAPES[SERVICE["operations"][operation]]["members"].keys() - {"Local"}
-    if operation == "UpdateEventSourceMapping":  # only stacks may send this member
-        own.remove("StartingPosition")
-        with pytest.raises(ApiError, match="no such member"):
-            check_members(operation, {"StartingPosition": "LATEST"})
     assert own == members.keys() - REFUSED.keys()
     for name in (name for name in own if members[name].type_name == "integer"):
         assert SHAPES[name] == {

@@ -273,7 +273,7 @@ async def test_settings_of_all_replicas_change_together() -> None:
 
 
 async def test_a_region_without_any_other_has_no_replicas() -> None:
-    catalog = Catalog(provisioned())
+    catalog = Catalog(on_demand())
     catalog.regions = ()
     with pytest.raises(ApiError, match=f"Region {WEST} is not supported"):
         await ask("UpdateTable", create(WEST), catalog)

@@ -116,7 +116,7 @@ def test_the_description_follows_the_journal():
     assert shown(updated(TABLES["witnessed"], DISSOLVE)) == ("UPDATING", "STRONG", ["DELETING"], ["DELETING"])
     assert shown(updated(NEW, DISSOLVE)) == ("ACTIVE", None, ["DELETING"], ["DELETING"])
     assert shown(TABLES["ended"]) == ("ACTIVE", None, [], ["DELETING"])
-    assert shown(TABLES["eventual"]) == ("ACTIVE", "EVENTUAL", ["CREATING"], [])
+    assert shown(TABLES["eventual"]) == ("ACTIVE", None, ["CREATING"], [])
 
 
 def test_a_failed_creation_shows_its_reason_and_can_be_tried_again():

@@ -33,17 +33,16 @@ MAX_NESTED_BYTES: Final = 64 * MAX_BYTES
 
 
 def with_nested_stacks(
-    document: TemplateDocument, files: ProjectFiles, parameters: Mapping[str, str], *, is_read: bool
+    document: TemplateDocument, files: ProjectFiles, parameters: Mapping[str, str]
 ) -> tuple[TemplateDocument, Mapping[str, str]]:
     """Return the template with its local nested stacks, and the parameters that are left. Raises TemplateError.
 
-    A parameter that chooses a nested stack's file is used up. Without `is_read`, all nested stacks are left unread.
+    A parameter that chooses a nested stack's file is used up.
     """
     resources = members(members(document.data).get("Resources"))
     if not any(members(each).get("Type") in kinds.NESTED_STACKS for each in resources.values()):
         return document, parameters
-    read = _NestedFiles(files).read if is_read else _read_none
-    return flattened(document, os.path.basename(document.file), read, parameters)
+    return flattened(document, os.path.basename(document.file), _NestedFiles(files).read, parameters)
 
 
 def with_includes(document: TemplateDocument, files: ProjectFiles) -> TemplateDocument:
@@ -53,11 +52,6 @@ def with_includes(document: TemplateDocument, files: ProjectFiles) -> TemplateDo
     except TemplateError as error:
         raise document.locate(error) from None
     return replace(document, data=data, warnings=(*document.warnings, *files.warnings))
-
-
-def _read_none(*_: object) -> NestedFile:
-    """Refuse every nested stack. This replaces `_NestedFiles.read` when the parent is loaded without them."""
-    raise UnreadError("This or another nested stack has an error.")
 
 
 class _NestedFiles:

@@ -43,6 +43,7 @@ class ServerlessVariables:
 
     `used` has the user's parameters that gave values. `environment` is the source of `${env:NAME}`, and
     `unset_lookups` counts the uses of variables that the process lacks, which only a `.env` file can set.
+    `overridden_fallbacks` counts the values from other stacks or Compose that have won over a fallback.
     """
 
     def __init__(self, root: dict[str, Any], files: ProjectFiles, options: LoadOptions) -> None:
@@ -52,11 +53,10 @@ class ServerlessVariables:
         self._options = options
         self.environment = dict(options.environment)
         self.unset_lookups = 0
+        self.overridden_fallbacks = 0
         self._work = WorkAllowance()
         self._active: list[str] = []  # the variables that are being resolved, to detect cycles
         self._copying: list[int] = []  # likewise, the ids of the containers that `deep` is in
-        self._deferred: dict[str, Any] | None = None
-        """The values from other stacks that `_fallback_first` has set aside, by name. None while they may be used."""
 
     @property
     def stage(self) -> str:
@@ -166,37 +166,9 @@ class ServerlessVariables:
             raise TemplateError(f"The variable ${{{expression[:80]}}} refers to itself, or is nested too deeply.")
         self._active.append(expression)
         try:
-            return self._fallback_first(expression)
-        finally:
-            self._active.pop()
-
-    def _fallback_first(self, expression: str) -> Any:
-        """Resolve a variable without other stacks' outputs and Compose's parameters, and only if that fails with them.
-
-        Earlier versions of Trizone knew neither, so a deployed table may have its name from a fallback. Preferring
-        those sources now would rename the table, which replaces it. So the first pass only collects their values in
-        `_deferred`, and warns if one differs from the result. Only the outermost variable makes the second pass.
-        """
-        outer = self._deferred
-        deferred: dict[str, Any] = {}
-        self._deferred = deferred
-        try:
-            value = self._first_with_value(expression)
-        except UnknownValueError:
-            if outer is not None:
-                outer |= deferred
-                raise  # the enclosing variable tries its own fallbacks first
-            if not deferred:
-                raise
-            self._deferred = None
             return self._first_with_value(expression)
         finally:
-            self._deferred = outer
-        for name, real in deferred.items():
-            if real == value or is_unresolved(real):
-                continue
-            self._warn(f"The fallback of {name} is used. It has another value here; give that as the parameter {name}.")
-        return value
+            self._active.pop()
 
     def _warn(self, warning: str) -> None:
         if len(self._files.warnings) < MAX_WARNINGS:
@@ -204,7 +176,7 @@ class ServerlessVariables:
 
     def _first_with_value(self, expression: str) -> Any:
         """Return the value of the first choice that has one. If none has, raise the first choice's error."""
-        commas = [at for at in _outermost(expression, 0) if expression[at] == ","]
+        commas = _commas(expression)
         first_error: UnknownValueError | None = None
         remote = ""  # the previous choice, if it failed because only AWS or a plugin has its value
         for start, end in zip([-1, *commas], [*commas, len(expression)], strict=True):
@@ -239,10 +211,14 @@ class ServerlessVariables:
             if (value := self._look_up(source, argument, address)) is not None:
                 return value
             if (value := self._from_other_stack(source, argument, address)) is not None:
-                if self._deferred is None:
-                    return self.shallow(value) if source == "param" else value
-                self._deferred[name[:255]] = self._composed(value) if source == "param" else value
-            remote = "" if source in _LOCAL_SOURCES or value is not None else name[:255]
+                try:
+                    value = self.shallow(value) if source == "param" else value
+                except UnknownValueError as error:  # Compose's parameter names an output that is missing
+                    first_error = first_error or error
+                    continue
+                self.overridden_fallbacks += any(_commas(each) for each in self._active)
+                return value
+            remote = "" if source in _LOCAL_SOURCES else name[:255]
             first_error = first_error or UnknownValueError(
                 name, f"Trizone cannot resolve {name}: {self._why(source, argument, address)}", ()
             )
@@ -315,18 +291,9 @@ class ServerlessVariables:
         stack, _, key = address.partition(".")
         region = argument or source.partition(".")[2]
         value = (self._options.outputs(stack) or {}).get(key)
-        if value is not None and self._deferred is None and region not in ("", self.region):
+        if value is not None and region not in ("", self.region):
             self._warn(f"The stack {stack} is meant for {region}; the one in {self.region} is used.")
         return value
-
-    def _composed(self, written: Any) -> Any:
-        """Return the value that a deferred parameter from Compose would have."""
-        deferred = self._deferred
-        self._deferred = None
-        try:
-            return self.attempt(written)
-        finally:
-            self._deferred = deferred
 
     def _from_file(self, name: str, address: str, path: list[str]) -> Any:
         try:
@@ -347,6 +314,11 @@ class ServerlessVariables:
                 if (value := self.at(*path)) is not None:
                     return value
         return None
+
+
+def _commas(expression: str) -> list[int]:
+    """Return the positions of the commas between a variable's choices."""
+    return [at for at in _outermost(expression, 0) if expression[at] == ","]
 
 
 def _outermost(text: str, start: int) -> Iterator[int]:

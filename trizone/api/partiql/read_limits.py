@@ -1,4 +1,4 @@
-"""Imitates DynamoDB's limits on a PartiQL SELECT by key, and its order of reading, for the setting `strict`.
+"""Imitates DynamoDB's limits on a PartiQL SELECT by key, and its order of reading.
 
 Trizone could run these statements, but an application that relies on that would fail on AWS. A *read* is one key
 condition that DynamoDB derives from the WHERE clause; see `key_reads.py`.
@@ -7,7 +7,6 @@ The sources are the measurements of ExtendDB and Floci, September and November 2
 """
 
 from collections.abc import Callable, Sequence
-from collections.abc import Set as AbstractSet
 from itertools import pairwise
 
 from trizone.api.partiql.key_reads import KeyRead
@@ -17,7 +16,6 @@ from trizone.api.partiql.spans import Span
 from trizone.api.partiql.statements import OrderKey, Select
 from trizone.dynamo.errors import validation
 from trizone.dynamo.expressions import tree
-from trizone.dynamo.strict import StrictRule
 from trizone.dynamo.table import KeySchema, Table
 from trizone.dynamo.values import AttributeValue
 
@@ -33,18 +31,16 @@ def check_reads(
     values: Sequence[AttributeValue],
     table: Table,
     bounds: Bounds,
-    rules: AbstractSet[StrictRule],
 ) -> None:
-    """Raise ValidationException for the first of `rules` that the reads break, in DynamoDB's order."""
+    """Raise ValidationException for the first limit that the reads break, in DynamoDB's order."""
     conditions = list(map(_key_condition, reads))
-    if StrictRule.KEY_TYPE_IN_LIST in rules:
-        for condition in conditions:
-            check_condition_types(condition, values, table)
-    if StrictRule.OVERLAPPING_READS in rules and len(reads) > 1:
+    for condition in conditions:
+        check_condition_types(condition, values, table)
+    if len(reads) > 1:
         spans = sorted((start, end) for start, end in map(bounds, conditions) if start < end)
         if any(start < end for (_, end), (start, _) in pairwise(spans)):
             raise validation(OVERLAP)
-    if StrictRule.TOO_MANY_READS in rules and len(reads) > READS_MAX:
+    if len(reads) > READS_MAX:
         raise validation("Too many decomposed read operations for a given query.")
 
 
