@@ -5,6 +5,7 @@ import random
 import shutil
 import sys
 import time
+import uuid
 from collections.abc import Callable
 from functools import partial
 from itertools import cycle
@@ -52,6 +53,7 @@ class Stage:
         source = {"S3Bucket": BUCKET, "S3KeyPrefix": "input/"}
         started = self._call(
             "ImportTable",
+            ClientToken=str(uuid.uuid4()),
             S3BucketSource=source,
             InputFormat="DYNAMODB_JSON",
             TableCreationParameters=create_table(LARGE),

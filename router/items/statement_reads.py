@@ -219,7 +219,7 @@ def _spans(read: _Read, key_condition: tree.Condition) -> list[QueryRange]:
     if len(spans) * len(reading.ranges) > READS_MAX:
         spans = [(spans[0][0], spans[-1][1])]
     return [
-        QueryRange(start, end, reading.reverse, in_table, in_table and not keys.range)
+        QueryRange(start, end, reading.reverse, in_table, read.target.has_one_row_per_key)
         for start, end in sorted(spans, reverse=reading.reverse)
     ]
 

@@ -2,7 +2,8 @@
 
 If no row can follow, DynamoDB neither returns a LastEvaluatedKey nor accepts an ExclusiveStartKey. That applies to the
 only row of `sk = :s`, the bound of `sk <= :s`, and that of `sk >= :s` in reverse. Index keys are not unique, so in an
-index a row can always follow (measured, October 2026: ExtendDB, start_key.rs).
+index a row can always follow (measured, October 2026: ExtendDB, start_key.rs). The exception is an index whose
+only key is the table's.
 
 A *row key* is the hash of the partition key (`HASH_SIZE` bytes), followed by the encoded sort key. The branches below
 only choose the text that DynamoDB gives for each kind of invalid start key.
@@ -21,7 +22,7 @@ _INVALID = "The provided exclusive start key is invalid"
 
 class QueryRange(msgspec.Struct, frozen=True):
     """Row keys of one partition key from `start`, inclusive, to `end`, exclusive, read backwards if `reverse`.
-    `unique`: no two rows have one sort key, as in a table; `single`: the table has no sort key, so there is one row."""
+    `unique`: no two rows have one sort key, as in a table; `single`: a partition key has only one row."""
 
     start: bytes
     end: bytes

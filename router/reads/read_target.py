@@ -51,6 +51,11 @@ class ReadTarget(msgspec.Struct, frozen=True):
     fetch: bool = False
 
     @property
+    def has_one_row_per_key(self) -> bool:
+        """Whether there is no sort key, and the partition key includes the table's whole key."""
+        return not self.keys.range and set(self.table.keys.attributes) <= set(self.keys.hash)
+
+    @property
     def keys(self) -> KeySchema:
         """The key schema for key conditions."""
         return self.table.keys if self.index is None else self.index.keys

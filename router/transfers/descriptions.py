@@ -41,7 +41,7 @@ def describe_import(job: Job) -> dict[str, Any]:
         "TableId": transfer.table_id,
         "CloudWatchLogGroupArn": f"arn:aws:logs:{region}:{account}:log-group:/aws-dynamodb/imports:*",
         "ErrorCount": transfer.counts.errors,
-        "ProcessedSizeBytes": transfer.counts.read,
+        "ProcessedSizeBytes": transfer.counts.read + transfer.counts.expansion,
         "ProcessedItemCount": transfer.counts.items,
         "ImportedItemCount": transfer.counts.items - transfer.counts.errors,
         **_outcome(job),

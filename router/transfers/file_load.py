@@ -89,6 +89,8 @@ class _Batch:
     bad: list[BadRow] = field(default_factory=list)
     rows: int = 0
     length: int = 0
+    expansion: int = 0
+    """What decompression has added to the objects that end in this batch."""
 
     def add(self, key: str, index: int, row: FileRow, first_id: int) -> int:
         """Add a row as a write or as a bad row. Return the length of its item, or 0 if it is bad."""
@@ -272,11 +274,12 @@ class FileLoad:
         bad = batch.bad + [BadRow(*at, rejected[write.key].message) for write, at in pairs if write.key in rejected]
         if bad:
             await self.report(progress.counts, sorted(bad))
+        counts = replace(progress.counts, expansion=progress.counts.expansion + batch.expansion)
         before = progress.position.before
         if end.key != progress.position.key:  # the batch has begun another object
             earlier = [write for write, (key, _, _) in pairs if key != end.key and write.key not in rejected]
-            before = self._added(progress.counts, earlier, sum(row.key != end.key for row in bad))
-        counts = self._added(progress.counts, [write for write in batch.writes if write.key not in rejected], len(bad))
+            before = self._added(counts, earlier, sum(row.key != end.key for row in bad))
+        counts = self._added(counts, [write for write in batch.writes if write.key not in rejected], len(bad))
         return _LoadProgress(replace(end, before=before), replace(counts, read=read))
 
     def _added(self, counts: TransferCounts, written: Sequence[BulkWrite], errors: int) -> TransferCounts:
@@ -307,4 +310,5 @@ class FileLoad:
                     batch = _Batch(table)
                     steps.begin()
             read += info.size
+            batch.expansion += source.expansion(self.options)
         yield batch, LoadPosition(finished=True), read

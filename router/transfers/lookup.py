@@ -2,7 +2,10 @@
 
 import re
 from collections.abc import Callable
+from hashlib import blake2b
 from typing import Any, Final
+
+import orjson
 
 from trizone.api.tables.table_checks import INVALID
 from trizone.cluster.catalog.jobs import JOBS, Job
@@ -12,6 +15,9 @@ from trizone.router.tables.table_lookup import TABLE_ARN, own_table_name
 from trizone.router.transfers.transfer import BULK_PUT, EXPORT, IMPORT, Transfer
 
 PAGE_SIZE: Final = 10
+_PAGING: Final = frozenset({"MaxResults", "PageSize", "NextToken"})
+_POSITION_LENGTH: Final = 96
+"""With its checksum, a token has the 112 characters that ListImports requires."""
 
 # By kind: the message for a malformed ARN, and the error type and message for an unknown one.
 _ERRORS: Final = {
@@ -37,6 +43,8 @@ async def find_job(kind: str, arn: str, context: RequestContext) -> tuple[str, J
         raise validation(invalid)
     if parts[2] != context.account_id:
         raise access_denied()
+    if kind == EXPORT and parts[1] not in (context.region, *context.catalog.regions):
+        raise validation(invalid)
     await context.catalog.refresh()
     for job_id, job in JOBS.all(context.catalog.topology.records).items():
         if job.kind == kind and job.subject == parts[3] and job.details(Transfer).arn == arn:
@@ -55,10 +63,17 @@ def page_of(
 ) -> dict[str, Any]:
     """The response of a List operation, newest first. The token is a position, so it outlives its job."""
     size, token = body.get("MaxResults") or body.get("PageSize") or PAGE_SIZE, body.get("NextToken")
-    if token is not None and not re.fullmatch("[0-9a-f]{112}", token):
+    listing = orjson.dumps([member, {name: body[name] for name in sorted(body.keys() - _PAGING)}])
+    if token is not None and token != _token(token[:_POSITION_LENGTH], listing):
         raise validation("Invalid Request: The NextToken is not valid")
-    # A token is a job's id, which begins with its start time, in hexadecimal and padded to a fixed length.
-    by_token = {job.details(Transfer).id.encode().hex().ljust(112, "0"): job for job in jobs}  # ListImports' minimum
+    # A position is a job's id, which begins with its start time, in hexadecimal.
+    by_token = {_token(job.details(Transfer).id.encode().hex(), listing): job for job in jobs}
     tokens = sorted((each for each in by_token if token is None or each < token), reverse=True)
     more = {"NextToken": tokens[size - 1]} if len(tokens) > size else {}
     return {member: [summary(by_token[each]) for each in tokens[:size]], **more}
+
+
+def _token(position: str, listing: bytes) -> str:
+    """Return a position, padded and followed by a checksum that binds it to one listing and its filter."""
+    position = position.ljust(_POSITION_LENGTH, "0")
+    return position + blake2b(position.encode() + listing, digest_size=8).hexdigest()

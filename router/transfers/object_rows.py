@@ -50,6 +50,12 @@ class ObjectRows(io.RawIOBase):
         """A place at or shortly before the end of the last row, if the format has such places."""
         return self._reader.bookmark if self._reader else None
 
+    def expansion(self, options: ReadOptions) -> int:
+        """Return how many more bytes the parser has got than the object has. Call it after the last row."""
+        if self._reader is None or options.compression == "NONE":
+            return 0
+        return self._reader.decompressed_size - self._info.size
+
     async def rows(
         self, options: ReadOptions, skip: int, bookmark: Bookmark | None = None
     ) -> AsyncIterator[tuple[int, FileRow]]:

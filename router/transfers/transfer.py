@@ -27,6 +27,8 @@ class TransferCounts(msgspec.Struct, frozen=True, omit_defaults=True):
     total: int | None = None
     vector_bytes: dict[str, int] = {}
     """The size of a bulk put's entries in each vector index."""
+    expansion: int = 0
+    """What decompression has added to the size of the finished input files. It is negative for tiny ones."""
 
 
 class Transfer(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -161,7 +161,8 @@ class IndexFeed:
 
     def change(self, images: Images, position: int, route: Callable[[bytes], int]) -> None:
         """Queue the index rows for a change. `route` maps a row key to its index partition."""
-        old, new = self._entry(images.key, images.before), self._entry(images.key, images.after)
+        old = None if images.before is None else self._projection.stored_entry(images.key, *images.before)
+        new = self._entry(images.key, images.after)
         if old == new:
             return
         since_ms = stamp_milliseconds(images.stamp)

@@ -94,14 +94,18 @@ async def test_imports_restores_and_backfills_go_on_through_an_upgrade(tmp_path:
                 request["ExclusiveStartKey"], found = page["LastEvaluatedKey"], found + page["Count"]
             return found + page["Count"]
 
-        await client.call("ImportTable", {**source, "TableCreationParameters": table_request("first")})
+        await client.call(
+            "ImportTable", {**source, "ClientToken": "first", "TableCreationParameters": table_request("first")}
+        )
         await eventually_async(partial(is_listed, "first"), "the import has created its table")
         assert await counted("first") == count
         created = await client.call("CreateBackup", {"TableName": "first", "BackupName": "one"})
         backup = {"BackupArn": created["BackupDetails"]["BackupArn"]}
         await eventually_async(partial(has_ended, "DescribeBackup", backup), "the backup is available")
         await client.call("UpdateTable", index_request("first", "added"))
-        await client.call("ImportTable", {**source, "TableCreationParameters": table_request("imported")})
+        await client.call(
+            "ImportTable", {**source, "ClientToken": "imported", "TableCreationParameters": table_request("imported")}
+        )
         await client.call("RestoreTableFromBackup", {**backup, "TargetTableName": "restored"})
         await eventually_async(partial(is_listed, "imported"), "the import has created its table")
         assert not await has_ended("DescribeTable", {"TableName": "restored"})

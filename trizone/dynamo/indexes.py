@@ -46,12 +46,25 @@ class IndexProjection:
         part = {name: item[name] for name in self._names if name in item}
         return IndexEntry(key, dump(part), item_size(part))
 
+    def stored_entry(self, base_key: bytes, item: ItemView, body: bytes, size: int) -> IndexEntry | None:
+        """The entry that the index may hold for the item, and that a change of the item must replace or delete."""
+        return self.entry(base_key, item, body, size)
+
 
 class VectorProjection(IndexProjection):
-    """Projects items into a vector index. It leaves out those with a missing or unsuitable vector."""
+    """Projects items into a vector index.
 
-    def entry(self, base_key: bytes, item: ItemView, body: bytes, size: int) -> IndexEntry | None:  # noqa: ARG002
+    It leaves out those with a missing or unsuitable vector, and those with a search attribute of the wrong type.
+    """
+
+    def entry(self, base_key: bytes, item: ItemView, body: bytes, size: int) -> IndexEntry | None:
         """As `IndexProjection.entry`."""
+        if any(name in item and self._types[name] not in item[name] for name in self.index.defined_attributes):
+            return None
+        return self.stored_entry(base_key, item, body, size)
+
+    def stored_entry(self, base_key: bytes, item: ItemView, body: bytes, size: int) -> IndexEntry | None:  # noqa: ARG002
+        """As `entry`, whatever the types of the filter attributes. Release 0.7.0 has indexed such items too."""
         keys, space, names = self.index.keys, self.index.vector, self._names
         assert space is not None
         # Without a partition key, a row's key is only the hash of the item's row key.

@@ -45,6 +45,11 @@ class BookmarkedRows:
         """A place at or shortly before the end of the last row that `rows` has yielded."""
         return Bookmark(*self._passed, self._head) if self._is_utf8 and 0 < self._head <= RECORD_BYTES_MAX else None
 
+    @property
+    def decompressed_size(self) -> int:
+        """The bytes of a compressed file's content so far, including those before the bookmark."""
+        return self._content.size
+
     def skip_to(self, bookmark: Bookmark) -> Iterator[None]:
         """Move there in short steps, before `rows` is called. A compressed file is decompressed up to there.
 

@@ -51,11 +51,20 @@ def _row(number: int, value: Any, options: ReadOptions) -> FileRow:
         record = value.get("Record", value)  # a change in an incremental export
     try:
         # An item is the content of a map. Any other value becomes "", which fails the item's later validation.
-        return row_of(number, record, options, lambda item: _tagged(item).get("M", ""))
+        return row_of(number, record, options, lambda item: _tagged(_checked_keys(item, options)).get("M", ""))
     except RecursionError:
         return FileRow(number, error=NESTED_TOO_DEEPLY)
     except ValueError as error:
         return FileRow(number, error=str(error))
+
+
+def _checked_keys(item: Any, options: ReadOptions) -> Any:
+    """Return the item. Raises ValueError if a key is an Ion integer, which ImportTable does not take for a number."""
+    if isinstance(item, dict) and not options.lenient:
+        for name in options.keys:
+            if isinstance(key := item.get(name), int) and not isinstance(key, bool | IonPyBool):
+                raise ValueError(f"The key {name} is an Ion integer; write it as a decimal, such as 7. instead of 7")
+    return item
 
 
 def _tagged(value: Any) -> AttributeValue:

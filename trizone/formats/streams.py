@@ -31,10 +31,12 @@ class Decompressor(io.RawIOBase):
     """A stream of a file's decompressed content. Reading raises FileError if the file is damaged or truncated.
 
     `frames` counts zstd frames against `FRAMES_MAX`. The caller resets it after each record.
+    `size` counts the decompressed bytes so far.
     """
 
     def __init__(self, file: IO[bytes], compression: Compression) -> None:
         self.frames = 0
+        self.size = 0
         self._file = file
         self._compression = compression
         self._unread = io.BytesIO()
@@ -81,7 +83,9 @@ class Decompressor(io.RawIOBase):
     def readinto(self, buffer: Any) -> int:
         """Fill the start of the buffer."""
         try:
-            data = self._unread.read(len(buffer)) or self._read(len(buffer))
+            if not (data := self._unread.read(len(buffer))):
+                data = self._read(len(buffer))
+                self.size += len(data)
         except self._errors as error:
             raise FileError(f"The file is not valid {self._compression}: {error}") from error
         buffer[: len(data)] = data

@@ -29,6 +29,10 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     name = name_in_arn(body["TableArn"], context)
     _check_type(body)
     check_output(body, "S3Prefix")
+    if body.get("S3Prefix") == "":
+        raise validation("Invalid Request: S3Prefix cannot be empty; leave it out")
+    if body.get("ExportTime") is not None:
+        body = body | {"ExportTime": round(body["ExportTime"], 3)}
 
     async def run() -> bytes:
         request = await with_defaults(body, context, ExportFormat="DYNAMODB_JSON", S3SseAlgorithm="AES256")

@@ -5,6 +5,7 @@ from typing import Any
 import msgspec
 import orjson
 
+from trizone.api.shapes.errors import constraint_message, constraints_failed
 from trizone.dynamo.errors import ApiError, resource_in_use, validation
 from trizone.router.access.table_permissions import on_import
 from trizone.router.apis.dynamodb.create_table import table_of
@@ -18,6 +19,10 @@ from trizone.router.transfers.transfer import IMPORT, Transfer
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     """Validate the request and start its job. Two imports into one name are both accepted, and one of them fails."""
+    if "ClientToken" not in body:
+        raise constraints_failed([constraint_message(None, "clientToken", "Member must not be null")])
+    if any("WarmThroughput" in each for each in body["TableCreationParameters"].get("GlobalSecondaryIndexes") or ()):
+        raise validation("Invalid Request: WarmThroughput is not supported on the indexes of an imported table")
     if "InputFormatOptions" in body and body["InputFormat"] != "CSV":
         raise validation(
             f"Invalid Request: Unsupported InputFormatOptions for the given input format: {body['InputFormat']}."
@@ -34,17 +39,23 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
             if existing is not None and existing.loading != "import":
                 raise resource_in_use(f"Table already exists: {table.name}")
         job = job or await start_job(IMPORT, request, table, context)
-        if _identity(job.details(Transfer).request) != _identity(request):
+        # While the import runs, DynamoDB compares only the table's name.
+        is_same = (
+            job.subject == table.name if job.running else _identity(job.details(Transfer).request) == _identity(request)
+        )
+        if not is_same:
             raise ApiError(
                 "ImportConflictException", "Import conflict: Duplicate request detected with conflicting parameters"
             )
-        return orjson.dumps({"ImportTableDescription": describe_import(job)})
+        shown = describe_import(job)
+        del shown["ProcessedSizeBytes"]  # only DescribeImport has it
+        return orjson.dumps({"ImportTableDescription": shown})
 
     return Work(run)
 
 
 def _identity(request: dict[str, Any]) -> dict[str, Any]:
-    """Return what must be equal in a retry.
+    """Return what must be equal in a retry after the import has ended.
 
     DynamoDB ignores the key prefix when it compares two requests with one token.
     """

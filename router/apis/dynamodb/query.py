@@ -55,9 +55,7 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
         query.start, query.end = start, end
         target.complete(query)
         query.reverse = not body.get("ScanIndexForward", True)
-        in_table = target.index is None
-        # The two flags: sort keys are unique, which holds only in a table; and there is one row, without a sort key.
-        keys = QueryRange(start, end, query.reverse, in_table, in_table and not table.keys.range)
+        keys = QueryRange(start, end, query.reverse, unique=target.index is None, single=target.has_one_row_per_key)
         query.limit = body.get("Limit", 0)
         query.max_bytes = PAGE_BYTES_MAX
         if after:

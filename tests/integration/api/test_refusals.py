@@ -160,3 +160,25 @@ def test_a_page_of_scaling_policies(cluster):
 def test_the_retired_setting_strict_changes_nothing():
     with Cluster(strict=False, settings={"strict": False}) as cluster, refused(VALIDATION, "Unexpected keyword"):
         cluster.client().execute_statement(Statement="SELECT * FROM books WHERE offset = 1")
+
+
+def test_an_index_with_the_tables_only_key_has_no_second_page(cluster):
+    client, item = cluster.client(), {"p": {"S": "a"}}
+    name = provisioned(client, ["by-p"])[0].removeprefix("table/")
+    client.put_item(TableName=name, Item=item)
+    query = {"TableName": name, "IndexName": "by-p", "KeyConditionExpression": "p = :p"}
+    query["ExpressionAttributeValues"] = {":p": item["p"]}
+    eventually(lambda: client.query(**query)["Items"])
+    assert "LastEvaluatedKey" not in client.query(**query, Limit=1)
+    with refused(VALIDATION, "The provided exclusive start key is invalid"):
+        client.query(**query, ExclusiveStartKey=item)
+
+
+def test_an_import_needs_a_token_and_takes_no_warm_throughput_for_an_index(cluster):
+    table = new_table(random_name(), "p:S")
+    index = {"IndexName": "by-p", "KeySchema": table["KeySchema"], "Projection": {"ProjectionType": "ALL"}}
+    table["GlobalSecondaryIndexes"] = [index | {"WarmThroughput": {"ReadUnitsPerSecond": 13_000}}]
+    request = {"S3BucketSource": {"S3Bucket": "bucket"}, "InputFormat": "CSV", "TableCreationParameters": table}
+    assert "'clientToken'" in Http(cluster.endpoint).send("ImportTable", request).message
+    with refused(VALIDATION, "WarmThroughput is not supported"):
+        cluster.client().import_table(**request)

@@ -9,6 +9,7 @@ import re
 import sys
 import time
 import uuid
+from functools import partial
 
 import pytest
 from botocore.exceptions import ClientError
@@ -132,6 +133,13 @@ def test_exports_are_idempotent_and_listed_newest_first(client):
     listed = [each["ExportArn"] for each in first["ExportSummaries"] + second["ExportSummaries"]]
     assert listed == [each["ExportArn"] for each in exports[2::-1]]
     assert "NextToken" not in second
+    for listing in (client.list_exports, partial(client.list_imports, TableArn=table)):
+        with pytest.raises(ClientError, match="NextToken is not valid"):
+            listing(NextToken=first["NextToken"])
+    with pytest.raises(ClientError, match="S3Prefix cannot be empty"):
+        client.export_table_to_point_in_time(**request | {"S3Prefix": ""})
+    with pytest.raises(ClientError, match="Invalid Export ARN"):
+        client.describe_export(ExportArn=exports[0]["ExportArn"].replace(client.meta.region_name, "xx-none-1"))
     client.delete_table(TableName=table)
     assert client.list_exports(TableArn=table)["ExportSummaries"] == []
     assert client.describe_export(ExportArn=listed[0])["ExportDescription"] == exports[2]
@@ -302,3 +310,12 @@ def test_jobs_store_no_row_of_a_file_whose_checksum_is_wrong(client, bucket):
     bulk = ended(client, client.start_bulk_put_items(TableName=(table := new_table(client)), **request))
     assert (bulk["BulkOperationStatus"], bulk["FailedItemCount"]) == ("COMPLETED_WITH_ERRORS", 2)
     assert items(client, done["TableArn"]) == items(client, table) == [{"pk": {"N": "1"}}]
+
+
+def test_an_import_counts_its_decompressed_bytes(client, bucket):
+    contents = [lines(range(start, start + count)).encode() for start, count in ((0, 1), (1, 700), (701, 50))]
+    for number, content in enumerate(contents):
+        (bucket / f"in-{number}").write_bytes(gzip.compress(content))
+    started = start_import(client, bucket.name, InputCompressionType="GZIP")
+    assert "ProcessedSizeBytes" not in started["ImportTableDescription"]
+    assert ended(client, started)["ProcessedSizeBytes"] == sum(map(len, contents))

@@ -422,3 +422,16 @@ def test_a_name_that_an_earlier_release_took_from_a_fallback_is_not_changed(clus
     with pytest.raises(ValueError, match="would lose its table" if place == "table" else "would duplicate the tables"):
         cluster.deploy(folder)
     assert cluster.deploy(folder, parameters={f"cf:{name}-base.Name": name}).tables == tables
+
+
+def test_a_stored_stack_with_a_function_in_mappings_is_described_and_deleted(stack, monkeypatch):
+    sections = {"Mappings": {"M": {"a": {"b": {"Ref": "AWS::Region"}}}}}
+    with monkeypatch.context() as patch:  # as an earlier release
+        patch.setattr("trizone.router.apis.cloudformation.request.check_plain_mappings", lambda _: None)
+        stack.deploy(sections, Orders=table())
+    assert "a String or a List" in refusal(stack.deploy, sections=sections, Orders=table(**STREAM))[1]
+    assert (stack.describe()["StackStatus"], stack.delete(), stack.tables()) == (
+        "CREATE_COMPLETE",
+        "DELETE_COMPLETE",
+        [],
+    )

@@ -182,3 +182,15 @@ def test_throttling_charges_reads_of_an_indexed_vector_as_floats(cluster, client
     charged.clear()
     client.execute_statement(Statement=f"SELECT n FROM \"{table}\" WHERE pk IN ['a', 'b']", ConsistentRead=True)
     assert charged == [2, 2]
+
+
+def test_a_new_index_leaves_out_an_item_whose_filter_has_another_type(client):
+    table = new_table(client)
+    for each in (item("fits", 1, 2, shelf="top"), item("lacks", 1, 3), item("odd", 1, 4) | {"shelf": {"N": "3"}}):
+        client.put_item(TableName=table, Item=each)
+    near = index(SearchSchema=[{"AttributeName": "shelf", "SearchSchemaElementType": "INLINE_FILTER"}])
+    client.update_table(TableName=table, AttributeDefinitions=defined("shelf"), VectorIndexUpdates=[{"Create": near}])
+    await_counts(client, table, near=2)
+    client.delete_item(TableName=table, Key=item("odd"))
+    client.delete_item(TableName=table, Key=item("lacks"))
+    await_counts(client, table, near=1)

@@ -52,4 +52,8 @@ async def start_import(ward, *, indexed=False):
     lines = "\n".join(json.dumps({"Item": item}) for item in ITEMS)
     ward.cluster.storage.buckets["bucket"].objects["all"] = lines.encode()
     source = {"S3BucketSource": {"S3Bucket": "bucket"}, "InputFormat": "DYNAMODB_JSON"}
-    await call(ward, "ImportTable", {**source, "TableCreationParameters": table_request("copy", indexed=indexed)})
+    await call(
+        ward,
+        "ImportTable",
+        {**source, "ClientToken": "copy", "TableCreationParameters": table_request("copy", indexed=indexed)},
+    )

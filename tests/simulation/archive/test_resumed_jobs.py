@@ -165,7 +165,7 @@ class World(Site):
             self.count(loader.BlockLoader, "_store_first", "rows stored", lambda rows, *_: rows / COUNT, is_slow=True)
             self.count(object_rows.ObjectRows, "_verify", "checks", lambda *_: 1)
         source = {"S3BucketSource": {"S3Bucket": "bucket"}, "InputFormat": kind, "InputCompressionType": compression}
-        await self.call("ImportTable", **source, TableCreationParameters=table_request("copy"))
+        await self.call("ImportTable", ClientToken="import", **source, TableCreationParameters=table_request("copy"))
 
 
 def run(story, *, auto_admins=1, partitions=2):
@@ -298,7 +298,7 @@ def test_a_load_that_resumes_has_no_store_verified_twice():
         world.count(VerifiedCopy, "verify", "verified", lambda *_: 1 / 24, is_slow=True)
         world.bucket.objects["one"] = FILES["CSV"]
         source = {"S3BucketSource": {"S3Bucket": "bucket"}, "InputFormat": "CSV"}
-        await world.call("ImportTable", **source, TableCreationParameters=table_request("copy"))
+        await world.call("ImportTable", ClientToken="import", **source, TableCreationParameters=table_request("copy"))
         assert await until(lambda: world.job.note == "verifying the table: 12 of 24 replicas", JOB_S, 0.2), world.job
         await world.restart("router")
         assert await until(lambda: not world.job.running, JOB_S, 0.2), world.job

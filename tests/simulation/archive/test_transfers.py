@@ -25,7 +25,12 @@ TABLE = {
     "BillingMode": "PAY_PER_REQUEST",
 }
 SOURCE = {"S3Bucket": "bucket", "S3KeyPrefix": "in/"}
-IMPORT = {"S3BucketSource": SOURCE, "InputFormat": "DYNAMODB_JSON", "TableCreationParameters": TABLE}
+IMPORT = {
+    "S3BucketSource": SOURCE,
+    "InputFormat": "DYNAMODB_JSON",
+    "TableCreationParameters": TABLE,
+    "ClientToken": "t",
+}
 BULK = {
     "ClientToken": "bulk",
     "TableName": "songs",
@@ -133,15 +138,16 @@ def test_every_item_is_imported_and_exported_once_despite_a_fault(fault, seed):
 
 def test_a_table_is_closed_during_its_import_and_deleting_it_cancels_that():
     async def story(world):
-        first = await world.call("ImportTable", **IMPORT, ClientToken="t")
+        first = await world.call("ImportTable", **IMPORT)
         await world.owner()
         assert (await world.call("DescribeTable", TableName="songs"))["TableStatus"] == "CREATING"
         assert await world.call("Scan", TableName="songs") == "ResourceNotFoundException"
         assert await world.call("StartBulkPutItems", **BULK) == "ResourceInUseException"
-        assert (await world.call("ImportTable", **IMPORT, ClientToken="t"))["ImportArn"] == first["ImportArn"]
-        conflicting = {**IMPORT, "InputFormat": "ION", "ClientToken": "t"}
+        assert (await world.call("ImportTable", **IMPORT))["ImportArn"] == first["ImportArn"]
+        assert (await world.call("ImportTable", **IMPORT | {"InputFormat": "ION"}))["ImportArn"] == first["ImportArn"]
+        conflicting = IMPORT | {"TableCreationParameters": TABLE | {"TableName": "other"}}
         assert await world.call("ImportTable", **conflicting) == "ImportConflictException"
-        second = await world.ended("Import", await world.call("ImportTable", **IMPORT))
+        second = await world.ended("Import", await world.call("ImportTable", **IMPORT | {"ClientToken": "u"}))
         assert second["FailureCode"] == "TableAlreadyExists"
         await world.call("DeleteTable", TableName="songs")
         assert (await world.ended("Import", first))["ImportStatus"] == "CANCELLED"

@@ -101,7 +101,13 @@ def test_tables_indexes_transactions_restores_imports_and_splits_work_on_two_zon
         await call(world, "RestoreTableFromBackup", BackupArn=backup["BackupArn"], TargetTableName="restored")
         cluster.storage.buckets["bucket"].objects = {"in": b'{"Item":{"id":{"S":"one"}}}'}
         source = {"S3BucketSource": {"S3Bucket": "bucket"}, "InputFormat": "DYNAMODB_JSON"}
-        await call(world, "ImportTable", **source, TableCreationParameters={"TableName": "imported", **KEYS})
+        await call(
+            world,
+            "ImportTable",
+            ClientToken="import",
+            **source,
+            TableCreationParameters={"TableName": "imported", **KEYS},
+        )
         await jobs_completed(world)
         scans = [{"TableName": TABLE, "IndexName": "again"}, {"TableName": "restored"}, {"TableName": "imported"}]
         assert [(await call(world, "Scan", **each))["Count"] for each in scans] == [20, 20, 1]

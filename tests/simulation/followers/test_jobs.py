@@ -54,7 +54,9 @@ def test_loads_and_exports_fail_and_a_backup_starts_again(offline):
             patch.object(SnapshotCopy, "step", lambda *_: asyncio.sleep(0.2)),
         ):
             await copy.call("RestoreTableFromBackup", BackupArn=arn, TargetTableName="restored")
-            await copy.call("ImportTable", TableCreationParameters=table_request("imported"), **source)
+            await copy.call(
+                "ImportTable", ClientToken="import", TableCreationParameters=table_request("imported"), **source
+            )
             await copy.call("ExportTableToPointInTime", TableArn=arn.partition("/backup")[0], S3Bucket="bucket")
             await copy.call("CreateBackup", TableName=TABLE, BackupName="running")
             await asyncio.sleep(4)

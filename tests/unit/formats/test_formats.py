@@ -130,7 +130,7 @@ async def test_a_large_object_is_read_in_ranges():
 
 @pytest.mark.parametrize("member", ["'größe':1", "a:'größe'::[1]", 'a:"größe"'])
 def test_ion_in_another_encoding_needs_its_name(member):
-    text = f"{{Item:{{id:1}}}}\n{{Item:{{{member}}}}}"
+    text = f"{{Item:{{id:1.}}}}\n{{Item:{{{member}}}}}"
     assert read(text.encode("cp1252"), "ION") == {
         1: {"id": {"N": "1"}},
         2: "The line is not UTF-8, so the rest of the file is skipped; save the file as UTF-8",

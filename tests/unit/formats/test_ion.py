@@ -23,7 +23,7 @@ from trizone.router.transfers.object_rows import ObjectRows
 
 pytestmark = pytest.mark.extended
 
-GOOD, ITEM = "{Item:{id:7}} ", {"id": {"N": "7"}}
+GOOD, ITEM = "{Item:{id:7.}} ", {"id": {"N": "7"}}
 SLOW = GOOD + "9" * 900_000
 """The library's time grows with the square of an integer's length."""
 
@@ -162,7 +162,7 @@ def test_text_ion_may_have_symbol_tables(annotation):
 
 def test_text_symbol_tables_are_appended_and_reset():
     tables = '$ion_symbol_table::{symbols:["Item"]} $ion_symbol_table::{imports:$3,symbols:["id"]} '
-    item = "{$10:{$11:7}}"  # its odd length puts a piece's end at every place
+    item = "{$10:{$11: 7.}}"  # its odd length puts a piece's end at every place
     assert list(read(tables + item * 20_000, "ION").values()) == [ITEM] * 20_000
     assert "symbol is not defined" in read(tables + "$ion_1_0 " + item, "ION")[1]
     assert "symbol is not defined" in read(tables + "$12", "ION")[1]
@@ -172,7 +172,7 @@ def test_text_symbol_tables_are_appended_and_reset():
 
 
 def test_binary_symbol_tables_are_appended_and_reset():
-    item = binary(13, b"\x8a" + binary(13, b"\x80\x00\x8b\x21\x07"))  # padding, then one member
+    item = binary(13, b"\x8a" + binary(13, b"\x80\x00\x8b\x52\x80\x07"))  # padding, then one member
     tables = VERSION_MARKER + symbol_table(b"Item") + b"\x01\x00" + symbol_table(b"id", append=True)
     found = read(tables + item + VERSION_MARKER + item, "ION")
     assert found[1] == ITEM
@@ -201,3 +201,10 @@ def test_binary_ion_reads_as_its_text_does_and_survives_damage():
         errors += "Invalid Ion" in str(read(data[:at] + random.randbytes(1) + data[at + 1 :], "ION"))
     assert errors > 10
     assert "cut off" in read(data[:-1], "ION")[10]
+
+
+def test_only_import_table_refuses_an_integer_as_a_key():
+    text = "{Item:{id:7}} {Item:{id:7., n:1}}"
+    rows = read(text, "ION")
+    assert ("Ion integer" in rows[1], rows[2]) == (True, {"id": {"N": "7"}, "n": {"N": "1"}})
+    assert read(text, "ION", lenient=True)[1] == {"id": {"N": "7"}}

@@ -60,6 +60,7 @@ def check_changes(body: dict[str, Any]) -> None:
             raise _invalid(f"List of {member} is empty")
     if len(wanted) > 1:
         _check_together(wanted, body)
+    _check_warmed_indexes(wanted, body)
 
 
 def changes_in(body: Mapping[str, Any]) -> set[str]:
@@ -89,6 +90,8 @@ def _check_together(wanted: set[str], body: dict[str, Any]) -> None:
         for verb in ("Create", "Delete"):
             if any(verb in update for update in updates):
                 raise _invalid(f"{verb} global secondary index cannot be specified when updating WarmThroughput")
+        if all(_asks(update.get("Update") or {}, "WarmThroughput") for update in updates):
+            return
     for member, text in ALONE.items():
         if member in wanted:
             raise _invalid(text)
@@ -101,6 +104,16 @@ def _check_together(wanted: set[str], body: dict[str, Any]) -> None:
     if (units or streams) and creates_or_deletes(body):
         doing = "updating table IOPS" if units else "changing stream status"
         raise _invalid(f"You cannot create or delete index while {doing}")
+
+
+def _check_warmed_indexes(wanted: set[str], body: dict[str, Any]) -> None:
+    """Refuse an index's WarmThroughput beside another change of that index or of the table, except its own."""
+    changes_table = bool(wanted - {"GlobalSecondaryIndexUpdates", "WarmThroughput"})
+    for update in body.get("GlobalSecondaryIndexUpdates") or ():
+        action = update.get("Update") or {}
+        changes_index = _asks(action, "ProvisionedThroughput") or _asks(action, "OnDemandThroughput")
+        if _asks(action, "WarmThroughput") and (changes_table or changes_index):
+            raise _invalid(f"{ALONE['WarmThroughput']} for index {action['IndexName']}")
 
 
 def _invalid(text: str) -> ApiError:

@@ -15,6 +15,7 @@ from trizone.dynamo.table import Table
 
 VECTOR_INDEXES_MAX: Final = 5
 DIMENSIONS_MAX: Final = 4096
+NON_KEY_ATTRIBUTES_MAX: Final = 19
 SCHEMA_ELEMENTS_MAX: Final = {"HASH": 1, "INLINE_FILTER": 18}
 
 
@@ -24,9 +25,11 @@ def schema_names(element: Mapping[str, Any]) -> list[str]:
 
 
 def check_space(element: Mapping[str, Any]) -> None:
-    """Validate a requested index's Dimensions and SearchSchema."""
+    """Validate a requested index's Dimensions, SearchSchema and number of NonKeyAttributes."""
     if not 1 <= element["Dimensions"] <= DIMENSIONS_MAX:
         raise validation(f"{INVALID}Number of dimensions must be between 1 and {DIMENSIONS_MAX} inclusive.")
+    if len(element["Projection"].get("NonKeyAttributes") or ()) > NON_KEY_ATTRIBUTES_MAX:
+        raise validation(f"{INVALID}A vector index can have at most {NON_KEY_ATTRIBUTES_MAX} NonKeyAttributes")
     kinds = Counter(each["SearchSchemaElementType"] for each in element.get("SearchSchema") or ())
     for kind, limit in SCHEMA_ELEMENTS_MAX.items():
         if kinds[kind] > limit:

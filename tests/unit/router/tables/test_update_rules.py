@@ -123,3 +123,14 @@ def test_only_some_changes_show_the_whole_table_as_updating() -> None:
     """DDB-TABLE-410: the table itself, or only a part of it."""
     whole = [member for member in SINGLE if occupies_table(member)]
     assert whole == [ON_DEMAND, IOPS, STREAM, CLASS, REPLICA, MAKE, DROP]
+
+
+def index_change(**members):
+    return {"GlobalSecondaryIndexUpdates": [{"Update": {"IndexName": "by_g", **members}}]}
+
+
+def test_warm_throughput_is_the_only_change_of_the_table_and_of_each_index():
+    alone = "WarmThroughput must be the only operation in the request"
+    assert (refused(WARM, index_change(**WARM)), refused(WARM, index_change(**IOPS))) == ("", alone)
+    for members in ([ON_DEMAND, index_change(**WARM)], [index_change(**WARM, **CEILING)]):
+        assert refused(*members) == f"{alone} for index by_g"

@@ -83,8 +83,8 @@ NEAR = vector(hashes="t", filters="fg")
 MIXED = made(request(NEAR, types="tfg", GlobalSecondaryIndexes=[secondary()]))
 FILTERS = "abcdefghijklmnopqr"
 FIVE = [vector(f"near{at}") for at in range(5)]
-NINETY_SEVEN = [vector(f"wide{at}", **including(count)) for at, count in enumerate((20, 20, 20, 18))]
-WIDE = [secondary(**including(15))]
+NINETY_SEVEN = [vector(f"wide{at}", **including(count)) for at, count in enumerate((19, 19, 19, 19))]
+WIDE = [secondary(**including(17))]
 DROP_GLOBAL = deleting("by_g", "GlobalSecondaryIndexUpdates")
 
 
@@ -127,6 +127,7 @@ async def test_a_table_at_the_limits_is_created(body: Json) -> None:
         (request(vector(), types="v"), "Conflicting attribute definition for 'v'. An attribute cannot be defined"),
         (request(vector(attribute="pk")), "Conflicting attribute definition for 'pk'. An attribute cannot"),
         (request(vector(), vector("other", "w", filters="v"), types="v"), "Conflicting attribute definition for 'v'"),
+        (request(vector(**including(20))), "A vector index can have at most 19 NonKeyAttributes"),
         (request(vector(Projection={"ProjectionType": "INCLUDE"})), "ProjectionType is INCLUDE, but NonKeyAttributes"),
         (request(*NINETY_SEVEN, vector(filters="tfg"), types="tfg", GlobalSecondaryIndexes=WIDE), PROJECTED),
         (request(vector(), BillingMode="PROVISIONED", ProvisionedThroughput=UNITS), "Vector indexes are only"),
