@@ -72,7 +72,7 @@ class MemberRecord(msgspec.Struct, frozen=True):
     records_sum: int | None = None
     """Only in the stored form: the sum of all other records' checksums, which reveals a missing or outdated record.
 
-    Older releases write none.
+    Releases before 0.4.0 wrote none.
     """
     lease: float = DEFAULT_LEASE
     """The lease that this incarnation promises to leaders."""

@@ -23,7 +23,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="finds the processes in /proc")
-@pytest.mark.parametrize("release", reversed(CHECKS))
+@pytest.mark.parametrize("release", list(CHECKS)[::-1])
 def test_released_data_survives_a_kill_during_the_lift(release, tmp_path):
     (programs := tmp_path / ".venv/bin").mkdir(parents=True)
     marker = tmp_path / "was killed"

@@ -74,11 +74,12 @@ class _Worker:
         raise ChildProcessError(f"The process that parses Ion has ended with the code {code}")
 
     def close(self) -> None:
+        """End the fork with a signal that the worker ignores, so that it reaps the fork and leaves no zombie."""
+        self.connection.close()
         if self.process.returncode is None:
             with suppress(ProcessLookupError, PermissionError):  # macOS refuses to signal a group that has ended
-                os.killpg(self.process.pid, signal.SIGKILL)
+                os.killpg(self.process.pid, signal.SIGTERM)
         self.process.wait()
-        self.connection.close()
 
 
 _idle: Final[list[_Worker]] = []

@@ -91,6 +91,7 @@ def main() -> NoReturn:
     """Parse one file after another."""
     signal.signal(signal.SIGPROF, signal.SIG_DFL)
     signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # without a reader, there is nothing to report
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)  # it is meant for the fork
     limit_memory(MEMORY_BYTES)
     connection = Connection(sys.stdin.fileno())
     code = 0
@@ -98,6 +99,7 @@ def main() -> NoReturn:
         while not code:
             options, record_cpu_s = msgspec.json.decode(connection.recv_bytes(), type=tuple[ReadOptions, float])
             if not (child := os.fork()):
+                signal.signal(signal.SIGTERM, signal.SIG_DFL)
                 _RemoteFile(connection, options, record_cpu_s).parse()
             code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
     os._exit(128 - code if code < 0 else code)  # the reader must not see the connection close before the code is set

@@ -10,12 +10,14 @@ from collections.abc import Callable, Sequence
 from contextlib import closing
 from typing import Final, NamedTuple
 
+from google.protobuf.empty_pb2 import Empty
 from google.protobuf.message import Message
 
 from trizone.cluster.catalog.topology import NodePlace, Topology
 from trizone.cluster.features import FLOOR_LEVEL
 from trizone.cluster.net.envelope import Envelope, Introduction
-from trizone.cluster.net.transport import Transport, TransportError
+from trizone.cluster.net.link_probes import ADMIN_PROBE
+from trizone.cluster.net.transport import CallFailedError, Transport, TransportError
 from trizone.cluster.process import StartError
 from trizone.cluster.security.access import OPERATOR
 from trizone.cluster.settings import Settings
@@ -24,6 +26,7 @@ from trizone.migration.level_floor import is_below_floor, is_lifted, obeys_lower
 
 ANSWER_TIMEOUT_S: Final = 2.0
 INTERVAL_S: Final = 0.5
+_UNKNOWN_METHOD: Final = "Method not found!"
 
 _log = logging.getLogger(__name__)
 
@@ -39,9 +42,13 @@ class _Sighting(NamedTuple):
 class StartGuard:
     """Asks the catalog's storage nodes, and the members of auto-admin at the addresses `auto_admins`."""
 
-    def __init__(self, transport: Transport, settings: Settings, auto_admins: Sequence[str]) -> None:
+    def __init__(
+        self, transport: Transport, settings: Settings, auto_admins: Sequence[str], *, may_ask_status: bool = True
+    ) -> None:
+        """`may_ask_status` is false for a storage node with a certificate, which may only probe auto-admin."""
         self._transport = transport
         self._auto_admins = auto_admins
+        self._ask_member = self._ask_auto_admin if may_ask_status else self._probe_auto_admin
         # A copy's catalog lists the nodes of its original. With this envelope, those refuse the question.
         self._sender = Introduction(OPERATOR, "", settings.cluster_id, "", settings.fork, settings.launch_id)
 
@@ -65,9 +72,9 @@ class StartGuard:
     async def _look(self, catalog: Topology) -> list[str]:
         """Raise StartError if an older process runs below the floor. Return the frozen ones that may do so."""
         asked = [self._ask_node(node, catalog) for node in catalog.nodes.values()]
-        asked += map(self._ask_auto_admin, self._auto_admins)
+        asked += map(self._ask_member, self._auto_admins)
         running = [each for each in await asyncio.gather(*asked) if each is not None]
-        is_founded = catalog.version or any(each.catalog.version for each in running)
+        is_founded = catalog.version or any(each.catalog.version or each.supported_level == 0 for each in running)
         if not is_founded or any(each.catalog.feature_level >= FLOOR_LEVEL for each in running):
             return []
         levels = {each.name: each.supported_level for each in running}
@@ -102,6 +109,15 @@ class StartGuard:
             return _Sighting(name) if await _is_frozen(address, error) else None
         # A member of another cluster sends an empty reply.
         return _Sighting(name, reply.member.supported_level, reply.catalog) if reply.HasField("member") else None
+
+    async def _probe_auto_admin(self, address: str) -> _Sighting | None:
+        """Find a member of a release before 0.7.0, which knows no probes."""
+        try:
+            await self._call(address, ADMIN_PROBE, Empty())
+        except (TransportError, TimeoutError) as error:
+            if isinstance(error, CallFailedError) and error.problem == _UNKNOWN_METHOD:
+                return _Sighting(f"auto-admin at {address}", 0)
+        return None
 
     async def _call(self, address: str, method: str, request: Message, node: int = 0) -> bytes:
         """Return the answer. Raises TransportError, or TimeoutError if none comes in time."""

@@ -10,6 +10,7 @@ import sys
 import tomllib
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
+from itertools import count
 from pathlib import Path
 from random import Random
 
@@ -33,6 +34,7 @@ class Deployment:
         self.data = data
         self.settings = {path.stem: tomllib.loads(path.read_text()) for path in sorted(data.glob("config/*.toml"))}
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
+        self._clients = count()  # a client with an earlier one's seed would send its invocation ids, as retries do
 
     def names(self, role: str) -> list[str]:
         return [name for name in self.settings if role_of(name) == role]
@@ -40,7 +42,7 @@ class Deployment:
     def client(self, name: str) -> HttpClient:
         """A client of the port that the routers share."""
         host, _, port = self.settings["router-1"]["listen"].rpartition(":")
-        return HttpClient(host, int(port), name, Random(f"{self.data.name} {name}"))
+        return HttpClient(host, int(port), name, Random(f"{self.data.name} {name} {next(self._clients)}"))
 
     def command(self, version: Version, name: str) -> list[str]:
         return [*version, role_of(name), "--config", str(self.data / "config" / f"{name}.toml")]

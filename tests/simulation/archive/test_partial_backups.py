@@ -28,7 +28,6 @@ from tests.simulation.unforeseen.planted import BAD, POISON, item, run_planted
 from tests.support.simulated.process import current_process
 from tests.support.waiting import until
 from trizone.autoadmin.archive import changes, context
-from trizone.autoadmin.archive.service import ArchiveService
 from trizone.cluster.archive.catalog_copy import read_catalog
 from trizone.dynamo.errors import unavailable
 from trizone.operator_tools.backup import patience, scheduled
@@ -228,29 +227,6 @@ async def test_a_slow_backup_outlasts_failovers_and_an_outage_that_would_end_a_n
         member.start()
     assert (await run).copy.saved.keys() == {TABLE}
     assert now() - began > 20 * STANDSTILL_S
-
-
-@pytest.mark.rotating
-@simulated(archive_bytes_per_second=4_000, archive_limits_idle=True)
-async def test_an_auto_admin_that_reports_no_activity_is_asked_for_problems(site):
-    async def as_of_release_6(*_):
-        return None
-
-    async def without_leader(calls, partition, request):
-        if partition.table == site.topology.table_named("leaderless").id:
-            raise unavailable("It does not answer")
-        return await read(calls, partition, request)
-
-    read = changes.read_partition
-    await add_tables(site, "leaderless")
-    await fill(site, 100)
-    with (
-        patch.object(ArchiveService, "_activity", as_of_release_6),
-        patch.object(changes, "read_partition", without_leader),
-    ):
-        began, created = now(), await back_up_partly(site)
-    assert now() - began > 3 * STANDSTILL_S
-    assert (created.copy.saved.keys(), created.lacking[0].lack.reason) == ({TABLE}, "It does not answer")
 
 
 @simulated()

@@ -115,7 +115,9 @@ async def test_leaving_a_file_ends_the_worker(worker):
     rows = await object_rows(SLOW)
     await anext(rows)
     await rows.aclose()
-    assert worker.returncode == -signal.SIGKILL
+    assert worker.returncode is not None
+    with pytest.raises(ProcessLookupError):  # a zombie would still be in the group
+        os.killpg(worker.pid, 0)
 
 
 async def test_a_killed_worker_is_not_blamed_on_the_file(worker):
