@@ -9,9 +9,9 @@ The router's copy of the catalog (`topology`) may lag. If a decision depends on 
 pass raises `UnknownTable`. The guard then refreshes the catalog, runs each permission's `look_up`, which reads what the
 catalog does not tell, and checks again with `final` set.
 
-A permission's `need` says what happens without an Allow: REQUIRED refuses the request, EXPECTED only causes a warning,
-and OPTIONAL marks a second name of a resource, which matters only to a Deny. `Account.applicable` returns a pair: the
-user's matching statements, and the condition keys that they use.
+A permission's `need` says what happens without an Allow: REQUIRED refuses the request, and OPTIONAL marks a second name
+of a resource, which matters only to a Deny. `Account.applicable` returns a pair: the user's matching statements, and
+the condition keys that they use.
 """
 
 from collections.abc import Iterable, Mapping
@@ -22,6 +22,7 @@ from typing import Any
 from trizone.api.arns import Arns
 from trizone.api.table_names import table_name
 from trizone.api.tables.attachments import attachments_of, stream_label, stream_owner
+from trizone.cluster.catalog.removed_tables import original_of
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.security.credentials import Account, principal_context
 from trizone.dynamo.access.condition_keys import RESOURCE_TAG, tag_context
@@ -66,28 +67,31 @@ def check_access(
     replica: Table | None = None,
     accesses: list[AccessRequest] | None = None,
     confirms_tags: bool = False,
-) -> list[AccessRequest]:
+) -> None:
     """Check that the user has all permissions that the request needs. Raises `AccessDeniedException` otherwise.
 
-    Returns the expected ones that nothing allows. Raises UnknownTable if the catalog must be refreshed first; `final`
-    says that it was, and `accesses` are then the request's after their look-ups. With `confirms_tags`, a decision by
-    the tags of a resource needs that refresh. With `replica`, only the accesses to the table of that name are checked,
-    by the replica's tags and policies.
+    Raises UnknownTable if the catalog must be refreshed first; `final` says that it was, and `accesses` are then the
+    request's after their look-ups. With `confirms_tags`, a decision by the tags of a resource needs that refresh. With
+    `replica`, only the accesses to the table of that name are checked, by the replica's tags and policies.
     """
     if account.admin:
-        return []
+        return
     if accesses is None:
         accesses = list(operation.permissions(body, Arns(region, account.account_id, topology)))
-    unallowed = []
+    is_cacheable = True
     for access in accesses:
         if replica is not None and (table_name(access.resource) != replica.name or not access.exists):
             continue
         if not final and (access.look_up or confirms_tags) and needs_reading(account, access, topology):
             raise ReadNeeded
-        if not _check(account, access, replica or _table_of(access, topology, final), metadata, region, final):
-            unallowed.append(access)
-    _cache_allow(account, operation, body, accesses)
-    return unallowed
+        table = replica or _table_of(access, topology, final)
+        _check(account, access, table, metadata, region, final)
+        if table is not None and (original := original_of(table, topology)) is not None:
+            resource = access.resource.replace(f"table/{table.name}", f"table/{original.name}")
+            _check(account, access._replace(resource=resource, table=original.name), original, metadata, region, final)
+            is_cacheable = False  # the original's policy may change
+    if is_cacheable:
+        _cache_allow(account, operation, body, accesses)
 
 
 def needs_reading(account: Account, access: AccessRequest, topology: Topology) -> bool:
@@ -173,11 +177,8 @@ def _table_of(access: AccessRequest, topology: Topology, final: bool) -> Table |
 
 def _check(
     account: Account, access: AccessRequest, table: Table | None, metadata: ConditionContext, region: str, final: bool
-) -> bool:
-    """Evaluate one permission against the user's, the table's and the stream's policies. Raises as `check_access`.
-
-    Returns False if it is expected, and nothing allows it.
-    """
+) -> None:
+    """Evaluate one permission against the user's, the table's and the stream's policies. Raises as `check_access`."""
     user_statements, used_keys = account.applicable(access.action, access.resource)
     if access.need is Need.OPTIONAL:  # NotResource would match this name although it lists the other
         user_statements = tuple(each for each in user_statements if not each.resources.inverted)
@@ -202,13 +203,11 @@ def _check(
         raise denied(account.arn, access, "with an explicit deny in an identity-based policy")
     if by_table is Verdict.DENY:
         raise denied(account.arn, access, "with an explicit deny in a resource-based policy")
-    is_allowed = Verdict.ALLOW in (by_user, by_table)
-    if not is_allowed and access.need is Need.REQUIRED:
+    if Verdict.ALLOW not in (by_user, by_table) and access.need is Need.REQUIRED:
         raise denied(account.arn, access, f"because no identity-based policy allows the {access.action} action")
     if is_table_missing and used_keys:
         # Fail now: a table created concurrently would be used without checking the policy's key conditions.
         raise resource_not_found()
-    return is_allowed or access.need is Need.OPTIONAL
 
 
 def _table_statements(account: Account, access: AccessRequest, table: Table | None) -> tuple[Statement, ...]:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from trizone.api.arns import Arns
 from trizone.api.http.messages import HttpRequest
+from trizone.cluster.catalog.removed_tables import original_of
 from trizone.cluster.security.credentials import Credentials
 from trizone.cluster.security.sigv4 import SERVICE, Request, Verifier
 from trizone.dynamo.errors import ApiError
@@ -35,7 +36,6 @@ if TYPE_CHECKING:
 
 WARN_INTERVAL_S = 60.0
 WARNED_MAX = 1_000
-UNALLOWED_NAMED = 10
 
 
 _log = logging.getLogger(__name__)
@@ -61,7 +61,7 @@ class Guard:
         self._region = region
         self._wall = wall
         self._topology = topology
-        self._warned_at: dict[tuple[str, str], float] = {}  # by error type or operation, and user or address
+        self._warned_at: dict[tuple[str, str], float] = {}  # by error type, and user or address
 
     def authenticate(self, request: Request, address: str, secure: bool, service: str = SERVICE) -> Principal:
         """Verify the request's signature for this service, and return who signed it. Raises ApiError.
@@ -99,8 +99,7 @@ class Guard:
         if is_cached(account, operation, body, topology):
             return
         try:
-            # These are permissions that AWS would demand, but whose absence only causes a warning here.
-            unallowed = check_access(
+            check_access(
                 account,
                 operation,
                 body,
@@ -121,10 +120,6 @@ class Guard:
             if error.type != "AccessDeniedException":
                 raise  # the request is malformed, regardless of its sender
             self._refuse(error, caller.metadata.address, account.name)
-        else:
-            if unallowed and self._is_due(operation.name, account.name):
-                missing = ", ".join(f"{each.action} on {each.resource!r}" for each in unallowed[:UNALLOWED_NAMED])
-                _log.warning("served %s for %s, although no policy allows %s", operation.name, account.name, missing)
 
     def is_authentic(self, received: HttpRequest, operation: Operation) -> bool:
         """Return whether the request has a valid signature. Nothing is counted or logged."""
@@ -137,7 +132,7 @@ class Guard:
         return True
 
     def permitted(self, received: HttpRequest, operation: Operation, body: dict[str, Any]) -> Principal | None:
-        """Return the sender of a valid read, if `authenticate` and `authorize` would pass it at once and unwarned.
+        """Return the sender of a valid read, if `authenticate` and `authorize` would pass it at once.
 
         Nothing is counted or logged, since any other request then goes through those two.
         """
@@ -147,9 +142,8 @@ class Guard:
         metadata = ConditionContext(received.address, received.secure, now)
         try:
             access_key, key = self._verifier_of(operation.api.signing_name).verify(request, now)
-            is_allowed = key.account.admin or is_cached(key.account, operation, body, topology)
-            if not is_allowed and check_access(key.account, operation, body, topology, metadata, self._region):
-                return None
+            if not (key.account.admin or is_cached(key.account, operation, body, topology)):
+                check_access(key.account, operation, body, topology, metadata, self._region)
         except ApiError, UnknownTable:
             return None
         return Principal(access_key, key.account, metadata)
@@ -191,8 +185,11 @@ class Guard:
 
         @cache
         def may_read(table_id: int) -> bool:
-            table = self._topology().table(table_id)
-            return bool(table and table.name and may_read_whole(account, table, metadata, self._region))
+            topology = self._topology()
+            if (table := topology.table(table_id)) is None or not table.name:
+                return False
+            tables = filter(None, (table, original_of(table, topology)))
+            return all(may_read_whole(account, each, metadata, self._region) for each in tables)
 
         return None if account.admin else may_read
 

@@ -3,7 +3,7 @@
 Each operation registers one of the `on_*` functions, which yields its `AccessRequest`s for `authorization.py` to check.
 A permission's *details* are a function that computes its condition keys, and is called only if a policy has conditions.
 It gets the table, or None if that does not exist, and the names of the `wanted` keys. Without an Allow the request is
-refused, except that `Need.EXPECTED` only warns and `Need.OPTIONAL` matters only to a Deny.
+refused, except that `Need.OPTIONAL` matters only to a Deny.
 
 Source: "Actions, resources, and condition keys for Amazon DynamoDB" in AWS's service authorization reference.
 """
@@ -17,14 +17,14 @@ from typing import Any
 from trizone.api.arns import Arns
 from trizone.api.table_names import table_name
 from trizone.api.tables.attachments import stream_label
-from trizone.api.tables.encryption import named_key
 from trizone.dynamo.access.condition_keys import KINESIS_ACTIONS, REQUEST_TAG, TAG_KEYS, tag_context
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.request import compile_request
 from trizone.dynamo.table import KeySchema, Table
 from trizone.dynamo.values import AttributeValue, canonical_value
 from trizone.formats.manifests import under
-from trizone.router.core.access_request import AccessRequest, Details, Need
+from trizone.router.access.key_permissions import on_bucket_key
+from trizone.router.core.access_request import AccessRequest, Details, Need, given
 from trizone.router.streams.identifiers import decode_iterator
 
 LEADING_KEYS = "dynamodb:leadingkeys"
@@ -239,7 +239,7 @@ def on_export(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[Acce
     """The table, and the objects to write."""
     yield AccessRequest(f"dynamodb:{operation}", arns.table(body["TableArn"]), table_name(body["TableArn"]))
     yield on_objects("PutObject", body, under(body.get("S3Prefix"), "AWSDynamoDB/"))
-    yield from _on_bucket_key(body, arns)
+    yield from on_bucket_key(body, arns)
 
 
 def on_bulk_put(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
@@ -249,15 +249,7 @@ def on_bulk_put(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[Ac
     yield on_objects("GetObject", source, source.get("S3KeyPrefix", ""))
     if "S3Bucket" in output:
         yield on_objects("PutObject", output, under(output.get("S3KeyPrefix"), "AWSDynamoDB/"))
-        yield from _on_bucket_key(output, arns)
-
-
-def _on_bucket_key(members: Mapping[str, Any], arns: Arns) -> Iterator[AccessRequest]:
-    """The key that S3 is to encrypt with, under the name that the request gives it."""
-    if key := members.get("S3SseKmsKeyId"):
-        arn = named_key({"KMSMasterKeyId": key}, arns.region, arns.account_id)
-        details = given({"kms:viaservice": f"s3.{arns.region}.amazonaws.com", "aws:viaawsservice": "true"})
-        yield AccessRequest("kms:GenerateDataKey", arn, details=details, need=Need.EXPECTED)
+        yield from on_bucket_key(output, arns)
 
 
 def on_objects(action: str, members: Mapping[str, Any], prefix: str) -> AccessRequest:
@@ -286,11 +278,6 @@ def keys_of(table: Table, index: str | None) -> KeySchema:
     """The named index's keys, otherwise the table's. The operation itself rejects an unknown index."""
     several = (*table.local_indexes, *table.global_indexes)
     return next((each.keys for each in several if index and each.name == index), table.keys)
-
-
-def given(values: Mapping[str, str]) -> Details:
-    """Return the details that are these condition keys, with one value each."""
-    return lambda _table, _wanted: {key: (value,) for key, value in values.items()}
 
 
 def request_tags(body: Mapping[str, Any], values: Mapping[str, str] | None = None) -> Details:

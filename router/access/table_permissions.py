@@ -3,8 +3,7 @@
 Sources: that of `permissions`, and DynamoDB's guides to IAM with global tables and to requesting an import.
 
 Each `on_*` function yields the permissions of a request, for `authorization.py` to check. `exists=False` marks a table
-that the request creates. `Need.EXPECTED` marks a permission that AWS demands, but whose absence only causes a warning
-here, because a release of Trizone did not check it.
+that the request creates.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -16,8 +15,8 @@ from trizone.api.table_names import table_name
 from trizone.api.tables.replicas import other_replicas_of
 from trizone.dynamo.table import ScalingDimension
 from trizone.router.access.key_permissions import on_key
-from trizone.router.access.permissions import given, on_objects, on_table, request_tags
-from trizone.router.core.access_request import AccessRequest, Need
+from trizone.router.access.permissions import on_objects, on_table, request_tags
+from trizone.router.core.access_request import AccessRequest, given
 
 ITEM_ACTIONS: Final = ("Scan", "Query", "GetItem", "PutItem", "UpdateItem", "DeleteItem", "BatchWriteItem")
 REPLICA_ACTIONS: Final = {
@@ -46,7 +45,7 @@ def on_table_update(operation: str, body: dict[str, Any], arns: Arns) -> Iterato
     yield from _on_regions(name, body.get("ReplicaUpdates"), REPLICA_ACTIONS, arns)
     for update in body.get("ReplicaUpdates") or ():
         if changed := update.get("Update"):
-            yield _in_region(changed["RegionName"], operation, name, arns, Need.EXPECTED)
+            yield _in_region(changed["RegionName"], operation, name, arns)
         if replica := changed or update.get("Create"):
             yield from on_key(replica, Arns(replica["RegionName"], arns.account_id))
     yield from on_key(body.get("SSESpecification"), arns)
@@ -57,14 +56,14 @@ def on_table_deletion(operation: str, body: dict[str, Any], arns: Arns) -> Itera
     (access,) = on_table(operation, body, arns)
     yield access
     if _other_regions(access.table, arns):
-        yield access._replace(action="dynamodb:DeleteTableReplica", need=Need.EXPECTED)
+        yield access._replace(action="dynamodb:DeleteTableReplica")
 
 
 def on_all_replicas(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
     """The table and its replicas, for a setting that they share."""
     yield from on_table(operation, body, arns)
     for region in _other_regions(body["TableName"], arns):
-        yield _in_region(region, operation, body["TableName"], arns, Need.EXPECTED)
+        yield _in_region(region, operation, body["TableName"], arns)
 
 
 def on_global_table(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
@@ -72,14 +71,14 @@ def on_global_table(operation: str, body: dict[str, Any], arns: Arns) -> Iterato
     name = body["GlobalTableName"]
     yield from on_table(operation, body, arns)
     arn = f"arn:aws:dynamodb::{arns.account_id}:global-table/{table_name(name)}"
-    yield AccessRequest(f"dynamodb:{operation}", arn, need=Need.EXPECTED)
+    yield AccessRequest(f"dynamodb:{operation}", arn)
     group = [each for each in body.get("ReplicationGroup", ()) if each.get("RegionName", arns.region) != arns.region]
     updates = [*({"Create": each} for each in group), *body.get("ReplicaUpdates", ())]
     yield from _on_regions(name, updates, REPLICA_ACTIONS, arns)
     if not operation.startswith("Describe"):
         named = [replica["RegionName"] for update in updates for replica in update.values()]
         for region in dict.fromkeys((*named, *_other_regions(name, arns))):
-            yield _in_region(region, operation, name, arns, Need.EXPECTED)
+            yield _in_region(region, operation, name, arns)
 
 
 def on_scaling_changes(
@@ -97,9 +96,7 @@ def on_scaling_changes(
         for region in [dimension.region] if dimension.region else [arns.region, *_other_regions(name, arns)]:
             arn = names.target_arn(region, arns.account_id, names.resource_id(table_name(name), dimension), kind)
             for action in actions:
-                yield AccessRequest(
-                    names.PREFIX + action, arn, "", details, need=Need.EXPECTED, tags=tags, region=region
-                )
+                yield AccessRequest(names.PREFIX + action, arn, "", details, tags=tags, region=region)
 
 
 def on_import(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[AccessRequest]:
@@ -109,7 +106,7 @@ def on_import(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[Acce
     yield AccessRequest(f"dynamodb:{operation}", arns.table(name), table_name(name), exists=False)
     yield on_objects("GetObject", source, prefix := source.get("S3KeyPrefix", ""))
     bucket = f"arn:aws:s3:::{source['S3Bucket']}"
-    yield AccessRequest("s3:ListBucket", bucket, details=given({"s3:prefix": prefix}), need=Need.EXPECTED)
+    yield AccessRequest("s3:ListBucket", bucket, details=given({"s3:prefix": prefix}))
     yield from on_key(parameters.get("SSESpecification"), arns)
 
 
@@ -129,7 +126,7 @@ def on_restore(operation: str, body: dict[str, Any], arns: Arns) -> Iterator[Acc
             yield AccessRequest(action, arns.table(name), table_name(name))
     for each in ITEM_ACTIONS:
         yield AccessRequest(f"dynamodb:{each}", arns.table(target), target, exists=False)
-    yield AccessRequest(action, arns.table(target), target, exists=False, need=Need.EXPECTED)
+    yield AccessRequest(action, arns.table(target), target, exists=False)
     yield from on_key(body.get("SSESpecificationOverride"), arns)
 
 
@@ -148,11 +145,11 @@ def _on_regions(
     for update in updates or ():
         for member in (each for each in actions if update.get(each)):
             for action in actions[member]:
-                access = _in_region(update[member]["RegionName"], action, name, arns, Need.REQUIRED)
+                access = _in_region(update[member]["RegionName"], action, name, arns)
                 yield access._replace(tags={}) if member == "Create" else access
 
 
-def _in_region(region: str, action: str, name: str, arns: Arns, need: Need) -> AccessRequest:
+def _in_region(region: str, action: str, name: str, arns: Arns) -> AccessRequest:
     """Return the action on the table's ARN in another region. The local tags stand in for those that it has there."""
     table, arn = arns.table_named(name), Arns(region, arns.account_id).table(name)
-    return AccessRequest(f"dynamodb:{action}", arn, need=need, tags=table.tags if table else {}, region=region)
+    return AccessRequest(f"dynamodb:{action}", arn, tags=table.tags if table else {}, region=region)

@@ -19,7 +19,6 @@ class Need(Enum):
     """What happens without an Allow. A Deny holds in every case."""
 
     REQUIRED = "the request is refused"
-    EXPECTED = "the router warns: AWS would refuse the request, but a release of Trizone served it"
     OPTIONAL = "nothing: it is another name for a resource of the request"
 
 
@@ -46,3 +45,8 @@ class AccessRequest(NamedTuple):
 
 type Permissions = Callable[[str, dict[str, Any], Arns], Iterator[AccessRequest]]
 """Yields what a request needs, given its operation's name and a body of that shape. Raises ApiError if malformed."""
+
+
+def given(values: Mapping[str, str]) -> Details:
+    """Return the details that are these condition keys, with one value each."""
+    return lambda _table, _wanted: {key: (value,) for key, value in values.items()}

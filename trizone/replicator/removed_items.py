@@ -3,10 +3,10 @@
 import logging
 import re
 from collections.abc import Sequence
-from datetime import UTC, datetime
 from typing import Final
 from uuid import UUID
 
+from trizone.cluster.catalog.removed_tables import removed_table_name
 from trizone.cluster.requests.call import Call
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.random_source import RandomSource
@@ -18,7 +18,6 @@ from trizone.dynamo.table import RegionReplica, Table
 from trizone.replicator.catalog import RegionCatalog
 from trizone.replicator.naming import PartitionCaller, succeeded
 
-NAME_CHARACTERS_MAX: Final = 255
 _HOUR_MS: Final = 3_600_000
 
 type _Rows = Sequence[storage_pb2.RegionalRow]
@@ -60,8 +59,7 @@ class RemovedItems:
 
     async def _table_for(self, table: Table, time_ms: int, kind: str) -> Table:
         """Return the active table that saves one kind of a table's items. Raises ApiError."""
-        suffix = f".removed-{datetime.fromtimestamp(time_ms // 1000, UTC):%Y%m%d-%H%M%S}{kind}"
-        name = table.name[: NAME_CHARACTERS_MAX - len(suffix)] + suffix
+        name = removed_table_name(table.name, time_ms, kind)
         saved = self._catalog.topology.table_named(name) or await self._create(table, name)
         if saved is None or saved.status != "ACTIVE":
             raise ApiError(NOT_READY, f"Table {name}, which saves the removed items, is not active yet")

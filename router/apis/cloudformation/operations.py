@@ -1,8 +1,7 @@
 """Registers CloudFormation's API and its IAM permissions. The code for stacks is imported on first use.
 
 A stack's tags and full ARN must be read from storage. So a permission has a `look_up`, whose result takes its place if
-a policy depends on them. A Deny always refuses the request. A missing Allow only causes a warning for `Need.EXPECTED`,
-and nothing for `Need.OPTIONAL`.
+a policy depends on them.
 """
 
 from collections.abc import Iterator
@@ -45,7 +44,7 @@ def _permissions(action: str, body: dict[str, Any], arns: Arns) -> Iterator[Acce
     yield access._replace(look_up=partial(_on_stored_stack, access, body))
     if body.get("Tags"):
         details = request_tags(body, {f"{PREFIX}createaction": action.removeprefix(PREFIX)})
-        tagging = AccessRequest(f"{PREFIX}TagResource", arn, details=details, need=Need.EXPECTED)
+        tagging = AccessRequest(f"{PREFIX}TagResource", arn, details=details)
         yield tagging._replace(look_up=partial(_on_stored_stack, tagging, {"StackName": body["StackName"]}))
 
 
@@ -58,7 +57,7 @@ async def _on_stored_stack(access: AccessRequest, body: dict[str, Any], context:
     found = [access._replace(tags=stack.input.tags)]
     if "Tags" in body and (removed := stack.input.tags.keys() - {each["Key"] for each in body["Tags"]}):
         details = request_tags({"TagKeys": sorted(removed)})
-        found.append(found[0]._replace(action=f"{PREFIX}UntagResource", details=details, need=Need.EXPECTED))
+        found.append(found[0]._replace(action=f"{PREFIX}UntagResource", details=details))
     return [*found, *(each._replace(resource=stack.id, need=Need.OPTIONAL) for each in found)]
 
 

@@ -10,7 +10,7 @@ from trizone.router.access.permissions import request_tags
 from trizone.router.apis.scaling import changes, listings
 from trizone.router.apis.scaling.listings import Body
 from trizone.router.apis.scaling.protocol import ResourceError, ScalingProtocol
-from trizone.router.core.access_request import AccessRequest, Details, Need
+from trizone.router.core.access_request import AccessRequest, Details
 from trizone.router.core.api import Api, OperationSpec, deferred
 from trizone.router.core.context import RequestContext
 
@@ -49,9 +49,9 @@ def _permissions(action: str, body: Body, arns: Arns) -> Iterator[AccessRequest]
             yield _on_target(f"{PREFIX}TagResource", arn, details)
         resource = RESOURCE_ID.fullmatch(body["ResourceId"])
         if resource is not None and action == f"{PREFIX}RegisterScalableTarget":
-            # `resource[1]` is the table's name. A missing `EXPECTED` permission only causes a warning.
+            # `resource[1]` is the table's name.
             yield AccessRequest("dynamodb:UpdateTable", arns.table(resource[1]), resource[1])
-            yield AccessRequest("dynamodb:DescribeTable", arns.table(resource[1]), resource[1], need=Need.EXPECTED)
+            yield AccessRequest("dynamodb:DescribeTable", arns.table(resource[1]), resource[1])
 
 
 def _on_target(action: str, arn: str, details: Details) -> AccessRequest:

@@ -300,7 +300,7 @@ def test_policies_know_the_actions():
     assert [(each.action, each.table, each.need.name) for each in (own, *of_table)] == [
         (action, "", "REQUIRED"),
         ("dynamodb:UpdateTable", "orders", "REQUIRED"),
-        ("dynamodb:DescribeTable", "orders", "EXPECTED"),
+        ("dynamodb:DescribeTable", "orders", "REQUIRED"),
     ]
     document = f'{{"Statement": {{"Effect": "Allow", "Action": "{action}", "Resource": "{own.resource}"}}}}'
     assert policy_warnings(document, "000000000000", [EAST]) == []

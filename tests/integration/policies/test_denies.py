@@ -47,7 +47,9 @@ def test_a_tag_keeps_a_table_until_it_is_removed(regions):
 def test_a_replica_needs_each_permission_in_its_region(regions, operation, kind, actions):
     named = "TableName" if operation == "UpdateTable" else "GlobalTableName"
     body = {named: "orders", "ReplicaUpdates": [{kind: {"RegionName": WEST}}]}
-    here, needed = allow("*", f"{PREFIX}*"), [allow(f"dynamodb:{each}", f"{THERE}orders") for each in actions.split()]
+    here = allow("*", [f"{PREFIX}*", "arn:aws:dynamodb::*:global-table/*"])
+    actions += " UpdateGlobalTable" if operation == "UpdateGlobalTable" else ""
+    needed = [allow(f"dynamodb:{each}", f"{THERE}orders") for each in actions.split()]
     regions.authorize([here, *needed], operation, body)
     for missing in needed:
         others = [each for each in needed if each is not missing]
@@ -110,18 +112,29 @@ def test_a_deny_on_a_key_holds_for_each_of_its_names(regions, payroll_key, spell
     regions.refusal(only, "CreateTable", choosing("alias/default"))
 
 
-def test_a_missing_allow_for_a_newly_checked_action_warns_once(regions, payroll_key, caplog):
-    body = {
-        "TableName": create(regions.client(EAST)),
-        "SSESpecification": {"SSEType": "KMS", "KMSMasterKeyId": "payroll"},
-    }
-    regions.authorize([ALL], "UpdateTable", body)
-    assert "no policy allows" not in caplog.text
-    regions.clusters[EAST].router.guard._warned_at.clear()
-    for _ in range(2):
-        described = regions.call([allow("dynamodb:*")], "UpdateTable", body)["TableDescription"]
-        assert described["SSEDescription"]["KMSMasterKeyArn"].endswith(payroll_key.id)
-    assert caplog.text.count("served UpdateTable for ada, although no policy allows kms:DescribeKey") == 1
+def test_a_chosen_key_needs_an_allow_unless_aws_manages_it(regions, payroll_key):
+    def choosing(key):
+        return {"TableName": "new", **SCHEMA, "SSESpecification": {"SSEType": "KMS", "KMSMasterKeyId": key}}
+
+    tables, key = allow("dynamodb:*"), allow("kms:*", f"arn:aws:kms:{EAST}:000000000000:key/{payroll_key.id}")
+    assert "policy allows the kms:DescribeKey action" in regions.refusal([tables], "CreateTable", choosing("payroll"))
+    regions.authorize([tables, key], "CreateTable", choosing("payroll"))
+    regions.authorize([tables], "CreateTable", choosing("alias/aws/dynamodb"))
+
+
+@pytest.mark.parametrize("ending", ["", "-undecided", "-overwritten"])
+def test_a_table_of_removed_items_is_authorized_as_its_original_too(regions, ending):
+    db = regions.client(EAST)
+    name = create(db)
+    db.create_table(TableName=(saved := f"{name}.removed-20270102-143000{ending}"), **SCHEMA)
+    body, denied = {"TableName": saved}, [ALL, deny("dynamodb:Scan", PREFIX + name)]
+    regions.authorize([ALL], "Scan", body)
+    assert "explicit deny" in regions.refusal(denied, "Scan", body)
+    db.put_resource_policy(ResourceArn=PREFIX + name, Policy=policy(deny("dynamodb:Scan") | ANYBODY))
+    assert "resource-based" in regions.refusal([ALL], "Scan", body)
+    db.delete_table(TableName=name)
+    eventually(lambda: name not in db.list_tables()["TableNames"], "the original is gone")
+    assert "explicit deny" in regions.refusal(denied, "Scan", body)
 
 
 @pytest.mark.parametrize(

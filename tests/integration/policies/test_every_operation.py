@@ -309,9 +309,11 @@ def test_a_resources_tag_can_allow_the_operation(regions, made, cases):
     for case in (each for each in cases(made) if each.is_tagged and each.resource != "*"):
         own = case.all_actions()[0]
         rest = {"Effect": "Allow", "NotAction": own, "Resource": "*"}
-        regions.authorize([rest, allow(own, **ON_PROD)], case.operation, case.body)
+        untagged = allow(own, ["arn:aws:dynamodb::*:global-table/*", "arn:aws:dynamodb:*:table/new"])
+        regions.authorize([rest, untagged, allow(own, **ON_PROD)], case.operation, case.body)
+        on_test = allow(own, StringEquals={"aws:ResourceTag/stage": "test"})
         with pytest.raises(ApiError, match="no identity-based policy allows"):
-            regions.authorize([rest, allow(own, StringEquals={"aws:ResourceTag/stage": "test"})], *case[:2])
+            regions.authorize([rest, untagged, on_test], *case[:2])
 
 
 def test_no_deny_hides_the_callers_identity(regions):

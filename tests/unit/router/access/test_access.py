@@ -475,7 +475,7 @@ def test_a_global_table_operation_is_authorized_on_its_table(operation):
     asks = asks_of(operation, {"GlobalTableName": "orders"}, "us-east-1")
     assert [(each.action, each.resource, each.table, each.need.name) for each in asks] == [
         (f"dynamodb:{operation}", "arn:aws:dynamodb:us-east-1:000000000000:table/orders", "orders", "REQUIRED"),
-        (f"dynamodb:{operation}", "arn:aws:dynamodb::000000000000:global-table/orders", "", "EXPECTED"),
+        (f"dynamodb:{operation}", "arn:aws:dynamodb::000000000000:global-table/orders", "", "REQUIRED"),
     ]
 
 

@@ -29,7 +29,7 @@ ON_TARGET = ("Scan", "Query", "GetItem", "PutItem", "UpdateItem", "DeleteItem", 
 def test_each_permission_is_needed(operation, body, resource):
     needed = [allow(f"dynamodb:{operation}", resource)]
     if "TargetTableName" in body:
-        needed += [allow(f"dynamodb:{each}", ORDERS.replace("Orders", "Copy")) for each in ON_TARGET]
+        needed += [allow(f"dynamodb:{each}", ORDERS.replace("Orders", "Copy")) for each in (operation, *ON_TARGET)]
     assert may(account(*needed), operation, body)
     assert policy_warnings(policy(*needed), "000000000000", ["us-east-1", "eu-west-1"]) == []
     elsewhere = allow("dynamodb:*", ORDERS.replace("Orders", "Other*"))

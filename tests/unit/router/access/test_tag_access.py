@@ -124,8 +124,8 @@ async def test_a_key_service_that_is_down_refuses_only_a_user_whose_policies_nee
 
     monkeypatch.setattr("trizone.router.access.key_permissions._key_arn", key_arn)
     body = {"TableName": "Orders", "ReplicaUpdates": [{"Create": {"RegionName": "eu-west-1", "KMSMasterKeyId": "a"}}]}
-    denying = allow(), deny("kms:*", "arn:aws:kms:*:key/b")
-    assert await authorize("enforce", [allow()], "UpdateTable", body) == {}
+    denying = allow("*"), deny("kms:*", "arn:aws:kms:*:key/b")
+    assert await authorize("enforce", [allow("*")], "UpdateTable", body) == {}
     assert await authorize("warn", denying, "UpdateTable", body) == {}
     with pytest.raises(ApiError, match="KMS does not answer"):
         await authorize("enforce", denying, "UpdateTable", body)

@@ -25,6 +25,7 @@ BULK = {"TableName": "Orders", "InputS3Configuration": SOURCE, "OutputS3Configur
 )
 def test_each_permission_is_needed(operation, body, on_objects):
     needed = [allow(f"dynamodb:{operation}", ORDERS + "*"), *(allow(f"s3:{each}", S3 + "ada/*") for each in on_objects)]
+    needed += [allow("s3:ListBucket", BUCKET)] if operation == "ImportTable" else []
     assert may(account(*needed), operation, body)
     assert policy_warnings(policy(*needed), "000000000000", ["us-east-1"]) == []
     for missing in needed:
@@ -35,9 +36,9 @@ def test_each_permission_is_needed(operation, body, on_objects):
 @pytest.mark.parametrize(
     ("statements", "allowed"),
     [
-        ([allow("s3:*", S3 + "${aws:username}/*")], True),
-        ([allow("s3:*", S3 + "ada/public/*")], False),
-        ([allow("s3:*", S3 + "ada/?")], False),
+        ([allow("s3:*", [BUCKET, S3 + "${aws:username}/*"])], True),
+        ([allow("s3:*", [BUCKET, S3 + "ada/public/*"])], False),
+        ([allow("s3:*", [BUCKET, S3 + "ada/?"])], False),
         ([allow("s3:*"), deny("s3:*", S3 + "ada/secret.csv")], False),
         ([allow("s3:*"), deny("s3:*", S3 + "*.key")], False),
         ([allow("s3:*"), deny("s3:*", S3 + "bob/*")], True),
