@@ -6,6 +6,7 @@ from types import SimpleNamespace
 
 import boto3
 import pytest
+from botocore.exceptions import ClientError
 
 from tests.integration.stacks.driver import StackDriver
 from tests.integration.threaded_services import ThreadedServices
@@ -400,14 +401,13 @@ ROLE_ARN, USER = "arn:aws:iam::000000000000:role/Role", "arn:aws:iam::0000000000
             DENY | {"Condition": {"ArnNotEquals": {"aws:PrincipalArn": {"Fn::Sub": "${Role.Arn}"}}}},
             [DENY | {"Condition": {"ArnNotEquals": {"aws:PrincipalArn": ROLE_ARN}}}],
         ),
-        (DENY | {"Principal": {"AWS": [UNKNOWN, USER]}}, [DENY | {"Principal": {"AWS": USER}}]),
-        (DENY | {"Resource": [UNKNOWN, "*"]}, [DENY]),
-        (ALLOW | {"Principal": {"AWS": [UNKNOWN]}}, []),
-        (ALLOW | {"Principal": {"AWS": UNKNOWN}}, []),
-        (ALLOW | {"Condition": {"StringEquals": {"aws:username": UNKNOWN}}}, []),
+        (
+            ALLOW | {"Principal": {"AWS": UNKNOWN}},
+            [ALLOW | {"Principal": {"AWS": ROLE_ARN[:-4] + "missing"}}],
+        ),
     ],
 )
-def test_a_statement_with_an_unknown_value_leaves_the_rest_of_a_policy(stack, added, expected):
+def test_a_role_in_a_policy_gets_a_placeholder(stack, added, expected):
     stack.deploy(Orders=table(**policy(DENY)))
     assert stack.deploy(Orders=table(**policy(DENY, added)), Role={"Type": "AWS::IAM::Role"}) == "UPDATE_COMPLETE"
     assert statements(stack) == [DENY, *expected]
@@ -415,10 +415,21 @@ def test_a_statement_with_an_unknown_value_leaves_the_rest_of_a_policy(stack, ad
 
 @pytest.mark.rotating_repeats
 @pytest.mark.parametrize(
-    "unknown", [policy(DENY | {"Action": UNKNOWN}), {"ResourcePolicy": {"PolicyDocument": UNKNOWN}}]
+    "unknown",
+    [
+        policy(DENY | {"Principal": {"AWS": [UNKNOWN, USER]}}),
+        policy(DENY | {"Action": UNKNOWN}),
+        policy(DENY | {"Resource": [UNKNOWN, "*"]}),
+        policy(ALLOW | {"Condition": {"StringEquals": {"aws:username": UNKNOWN}}}),
+        {"ResourcePolicy": {"PolicyDocument": UNKNOWN}},
+        {"StreamSpecification": {"StreamViewType": "KEYS_ONLY", **policy(DENY | {"Action": UNKNOWN})}},
+        policy(DENY | {"Condition": {"Null": {"aws:ResourceTag/a": "false"}}})
+        | {"Tags": [{"Key": "a", "Value": UNKNOWN}]},
+    ],
 )
-def test_an_unknown_value_never_removes_a_deployed_deny(stack, unknown):
-    assert stack.deploy(Orders=table(**unknown)) == "CREATE_COMPLETE"
+def test_a_policy_or_its_tag_with_an_unknown_value_stops_a_deployment_before_its_first_change(stack, unknown):
     stack.deploy(Orders=table(**policy(DENY)))
-    assert stack.deploy(Orders=table(**unknown)) == "UPDATE_ROLLBACK_COMPLETE"
-    assert ("as the parameter missing" in stack.reason, statements(stack)) == (True, [DENY])
+    before = stack.dynamodb.list_tables()["TableNames"]
+    with pytest.raises(ClientError, match=r"Orders would lack .* as the parameter missing"):
+        stack.deploy(First=table(), Orders=table(**unknown) | {"DependsOn": "First"})
+    assert (statements(stack), stack.dynamodb.list_tables()["TableNames"]) == ([DENY], before)

@@ -15,7 +15,8 @@ is a Lambda event source mapping.
 
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from typing import Final, NamedTuple
+from itertools import chain
+from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -46,10 +47,10 @@ from trizone.api.stacks.table_provider import (
     check_new_replicas,
     own_table,
 )
+from trizone.dynamo.access.condition_keys import RESOURCE_TAG
 from trizone.dynamo.errors import ApiError
 from trizone.formats.templates import kinds
 from trizone.formats.templates.document import members
-from trizone.formats.templates.policies import denials
 from trizone.formats.templates.stack import Deployed, StackTemplate, TemplateError, all_pending
 
 PROVIDERS: Final[dict[str, Provider]] = {
@@ -79,6 +80,12 @@ class Decision(NamedTuple):
     adopts: bool = False
 
 
+def _do_tags_matter(properties: dict[str, Any], site: Site) -> bool:
+    """Return whether a user's policy, or one in these properties, has a condition on a resource's tags."""
+    policies = (text for each in site.topology.users.values() for text in each.user.policies.values())
+    return any(RESOURCE_TAG in text.lower() for text in chain([str(properties)], policies))
+
+
 def decide(
     stack: Stack, template: StackTemplate, logical_id: str, deployed: Deployed, seed: str, site: Site
 ) -> Decision:
@@ -91,7 +98,9 @@ def decide(
     provider = PROVIDERS[declared.type]
     if current is not None and current.type != declared.type:
         raise _type_change_error(logical_id)
-    definition = provider.define(template.properties(logical_id, deployed), site)
+    properties = template.properties(logical_id, deployed)
+    template.check_safeguards(logical_id, tags_matter=_do_tags_matter(properties, site))
+    definition = provider.define(properties, site)
     policies = {"deletion_policy": declared.deletion_policy, "replace_policy": declared.update_replace_policy}
     old = current if current is not None and provider.exists(current, site) else None
     # An interrupted replacement may be taken back: the old resource is still there, with its items.
@@ -346,15 +355,6 @@ class _Planner:
         self.plan.warnings += [f"{name}: {each}" for each in provider.check(resource, self._site)]
         irreversible = (each for stage in Stage for each in provider.irreversible(resource, stage, self._site))
         self.plan.irreversible += [f"{name}: {each}" for each in irreversible]
-        self._check_denials(resource)
-
-    def _check_denials(self, table: StackResource) -> None:
-        """Raise PropertyError if the update may drop a Deny from a resource policy because a value is unknown."""
-        if (unknown := self._template.omitted_denials.get(table.logical_id)) is None:
-            return
-        kept = list(denials(table.definition))
-        if any(each not in kept for earlier in table.earlier for each in denials(earlier)):
-            raise PropertyError(f"This would remove a Deny from a deployed resource policy. {unknown}")
 
     def _check_name(self, table: StackResource) -> None:
         """Raise PropertyError if another table of this stack has, or will have, the same name."""

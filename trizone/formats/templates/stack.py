@@ -26,7 +26,7 @@ from trizone.formats.templates.intrinsics import PENDING, UNRESOLVED, function_o
 from trizone.formats.templates.loops import LOOP, LoopExpander
 from trizone.formats.templates.names import Deployed, Exports, LocalTables, StackNames, StackScope, all_pending
 from trizone.formats.templates.parameters import as_text
-from trizone.formats.templates.policies import may_deny, without_incomplete_statements
+from trizone.formats.templates.policies import is_in_allow
 from trizone.formats.templates.sam import expand_sam
 from trizone.formats.templates.skipping import skipped_effect
 
@@ -50,7 +50,7 @@ _POLICIES: Final = {
 }
 # The properties that are left out if their value is unknown.
 _OPTIONAL: Final = (
-    "Tags", "DestinationConfig", "KmsKeyArn", "ImportSourceSpecification", "KinesisStreamSpecification",
+    "DestinationConfig", "KmsKeyArn", "ImportSourceSpecification", "KinesisStreamSpecification",
 )  # fmt: skip
 
 
@@ -116,7 +116,9 @@ class StackTemplate:
     - `withheld`: resources of a nested stack or of Amplify with an unknown value, or whose table is outside the stack.
     - `unread`: nested stacks without a template.
     - `unresolved_triggers`: triggers with an unknown value.
-    - `omitted_denials`: tables whose policy lost a part with an unknown value, which may be a Deny or part of one.
+
+    A table's policy or tag with an unknown value is left out too, so that a stored template can always be read. But no
+    deployment may go on with it: `check_safeguards` raises.
     """
 
     def __init__(
@@ -135,8 +137,8 @@ class StackTemplate:
         self.unresolved_triggers: dict[str, str] = {}
         self._warnings = dict.fromkeys(document.warnings)
         self._notes: dict[str, str | None] = {}  # the results of `_reason_to_skip`, by logical id
-        self.omitted_denials: dict[str, str] = {}
-        self._cut_policies: set[str] = set()  # the logical ids of the tables whose policies have lost a part
+        self._omitted_policies: dict[str, UnknownValueError] = {}  # by logical id, as the next
+        self._omitted_tags: dict[str, UnknownValueError] = {}
         self._names = names = StackNames(document, scope, parameters or {}, exports, self._is_supported)
         self._evaluator = names.evaluator
         with self._reading(all_pending):
@@ -172,6 +174,16 @@ class StackTemplate:
         """Evaluate a resource's properties. `deployed` supplies the values of the resources that they refer to."""
         with self._reading(deployed):
             return self._properties(logical_id)
+
+    def check_safeguards(self, logical_id: str, *, tags_matter: bool) -> None:
+        """Raise TemplateError if the resource has lost a policy, or with `tags_matter` a tag, to an unknown value."""
+        if error := self._omitted_policies.get(logical_id):
+            lost = "its resource policy"
+        elif tags_matter and (error := self._omitted_tags.get(logical_id)):
+            lost = "a tag, on which a policy may depend"
+        else:
+            return
+        raise self._document.locate(TemplateError(f"{logical_id} would lack {lost}. {error.reason}", error.path))
 
     def value(self, node: Any, path: TemplatePath, deployed: Deployed) -> Any:
         """Evaluate any expression, such as a function's environment variable."""
@@ -456,13 +468,13 @@ class StackTemplate:
         while self._names.placeholders:
             place, warning = self._names.placeholders.popitem()
             self._warn(warning, place)
-        return dict(without_incomplete_statements(properties)) if logical_id in self._cut_policies else properties
+        return properties
 
     def _rescue(self, error: UnknownValueError, path: TemplatePath) -> Any:
         """Return a placeholder for an unknown value, or None to drop it. Raises `error` if a local table needs it.
 
         The evaluator calls this for the unknown value, and after each raise for the next enclosing one. So the
-        smallest part that matches a case is replaced, and a policy loses as little as possible.
+        smallest part that matches a case is replaced.
         """
         # Leave each Fn::If and the index of its branch out of the path.
         steps = [step for at, step in enumerate(path) if "Fn::If" not in path[at - 1 : at + 1]]
@@ -475,19 +487,14 @@ class StackTemplate:
                 placeholder = self.scope.arn("iam", f"role/{label}")
             case [*_, "KinesisStreamSpecification", "StreamArn"]:
                 placeholder = self.scope.arn("kinesis", f"stream/{self._stream_name(error.name) or label}")
-            case [*_, "Tags", int()]:
+            case [*_, "Tags", int()] | [*_, "Tags"]:
                 placeholder = None
-            case (
-                [*_, "Principal", "AWS" | "Service", int()]
-                | [*_, "Statement", int(), "Resource", int()]
-                | [*_, "PolicyDocument", "Statement", int()]
-                | [*_, "ResourcePolicy"]
-            ):
-                placeholder = None
-                logical_id = str(path[1])
-                self._cut_policies.add(logical_id)
-                if may_deny(self._names.resources, path):
-                    self.omitted_denials[logical_id] = error.reason
+                self._omitted_tags[str(path[1])] = error
+            case [*_, "Principal", "AWS"] | [*_, "Principal", "AWS", int()] if is_in_allow(self._names.resources, path):
+                placeholder = self.scope.arn("iam", f"role/{label}")  # which allows no user anything
+            case [*_, "ResourcePolicy"]:
+                self._omitted_policies[str(path[1])] = error
+                return None
             case [*_, str(name)] if name in _OPTIONAL:
                 placeholder = None
             case _:
