@@ -5,8 +5,10 @@ import contextlib
 import logging
 import os
 import sys
+from functools import partial
 
 from trizone.cluster.blocks.scratch import local_scratch
+from trizone.cluster.clients.catalog import CatalogClient
 from trizone.cluster.configuration import GATE_VARIABLE
 from trizone.cluster.monitoring.certificate_watch import CertificateWatch
 from trizone.cluster.monitoring.clock_metrics import ClockMetrics
@@ -26,6 +28,7 @@ from trizone.cluster.settings import RouterSettings
 from trizone.cluster.system.watchdog import watchdog
 from trizone.cluster.timekeeping.agreed_clock import AgreedClock
 from trizone.migration.start_guard import StartGuard
+from trizone.router.account import check_account, keep_account
 from trizone.router.collector import RouterMetrics
 from trizone.router.service import ListenError, Router
 
@@ -65,7 +68,8 @@ async def serve(settings: RouterSettings, stop: asyncio.Event) -> None:
             scratch=local_scratch(settings.archive_reserve_bytes),
             cpu=CpuMeter(clock, SHORT_WINDOW_S),
         )
-        router.start_guard = guard = StartGuard(transport, settings, settings.auto_admins)
+        catalog, guard = router.catalog, StartGuard(transport, settings, settings.auto_admins)
+        router.check_cluster = partial(_check_cluster, catalog, guard, settings)
         registry.register(RouterMetrics(router))
         registry.register(ClockMetrics(settings.region, router.time_keeper.state))
         if await _unless(stop, router):
@@ -75,8 +79,8 @@ async def serve(settings: RouterSettings, stop: asyncio.Event) -> None:
             _log.info("router serves at %s", router.address, extra={"shared": settings.listen})
             settle_garbage()
             with watchdog(settings.watchdog_seconds):
-                catalog = router.catalog
-                await until_stopped(stop, catalog.refused(), guard.watch(lambda: catalog.topology))
+                watches = guard.watch(lambda: catalog.topology), keep_account(catalog, settings.account_id)
+                await until_stopped(stop, catalog.refused(), *watches)
     except (ListenError, SecretError) as error:
         raise StartError(str(error)) from error
     finally:
@@ -85,6 +89,12 @@ async def serve(settings: RouterSettings, stop: asyncio.Event) -> None:
         certificates.stop()
         await status.stop()
         await transport.close()
+
+
+async def _check_cluster(catalog: CatalogClient, guard: StartGuard, settings: RouterSettings) -> None:
+    """Raise StartError if the cluster runs a release that is too old, or has another account."""
+    await guard.check(catalog.topology)
+    check_account(catalog, settings.account_id)
 
 
 async def _unless(stop: asyncio.Event, router: Router) -> bool:

@@ -85,13 +85,15 @@ RANGES = {"log_segment_bytes": f"multiple of {module.LOG_BLOCK_BYTES}, ≥ {modu
 HEAD = """\
 # Configuration
 
-To change a setting, pass it to `trizone up` at every start, or put it in a process's settings file:
+To change a setting, pass it to `trizone up`, or put it in a process's settings file:
 
 ```sh
 trizone up --set stream_retention=172800
 trizone storagenode --config cluster.toml --config node.toml
 ```
 
+- A data directory remembers its settings in `settings.json`, and each start prints them. `--unset NAME` removes one.
+  A path inside the directory moves with it, so a copy never uses its original's archive.
 - Files are TOML, and later ones override earlier ones. `trizone cluster init` writes the file that all processes
   share. [Servers by hand](by-hand.md) has examples of the others, as does `data/config/`.
 - Environment variables override all files: `TRIZONE_LISTEN` sets `listen`. Separate list items with commas. A

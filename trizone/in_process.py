@@ -470,7 +470,7 @@ class Cluster:
     def _forwarding_settings(self, region: str) -> dict[str, Any]:
         """Return the settings of a region's router with which the first region's endpoint serves all regions."""
         return {
-            "forward_regions": "except-us-east-1" if region == self.region else "off",
+            "forward_regions": "except-us-east-1" if region == self.region else "refuse",
             "region_endpoints": tuple(f"{name}=http://{address}" for name, address in self._addresses.items()),
             "regions_token": self._regions_token,
         }

@@ -1,22 +1,21 @@
 """Decides in which region each request is served, before it enters a queue."""
 
-import logging
 import re
 from collections.abc import Callable
 from typing import Final
 
 from trizone.api.http.messages import OWN_REGION_HEADER, Handle, HttpRequest, Respond
 from trizone.cluster.settings import RouterSettings
+from trizone.dynamo.errors import ApiError
 from trizone.router.forwarding.endpoints import endpoint_of
 from trizone.router.forwarding.envelope import PATH, ForwardingError, unwrap_request, wrap_refusal, wrap_response
 from trizone.router.forwarding.forwarder import Refuse, RegionForwarder
 from trizone.router.queueing.request_queue import RequestQueue
 
 SDK_DEFAULT_REGION: Final = "us-east-1"
-"""Programs that choose their region by its port often sign for this one."""
+"""Programs that choose their region by its port often sign for this one, so its requests may mean either region."""
 
 _SCOPE: Final = re.compile(rb"/([^/]+)/[^/]+/aws4_request")
-_log = logging.getLogger(__name__)
 
 
 def signed_region(request: HttpRequest) -> bytes:
@@ -47,15 +46,16 @@ class RegionRouting:
     ) -> None:
         self._settings = settings
         self._serve_here = serve_here
+        self._refuse = refuse
         self._token = settings.regions_token or settings.join_token
         self._folder = endpoint_of(settings.region, settings).folder
         self._forwarders: list[RegionForwarder] = []
         self._handlers: dict[bytes, Handle] = {}  # by region; all other requests are served here
         mode = settings.forward_regions
         for region in sorted(set(settings.regions) - {settings.region}):
-            if mode == "off" or (mode == "except-us-east-1" and region == SDK_DEFAULT_REGION):
-                self._handlers[region.encode()] = self._warn_once
-            else:
+            if mode == "refuse" or (mode == "except-us-east-1" and region == SDK_DEFAULT_REGION):
+                self._handlers[region.encode()] = self._refuse_foreign
+            elif mode != "off":
                 forwarder = RegionForwarder(region, settings, self._token, refuse)
                 self._forwarders.append(forwarder)
                 self._handlers[region.encode()] = new_queue(forwarder.handle, forwarder.count_in_flight).add
@@ -92,15 +92,12 @@ class RegionRouting:
         else:
             self._serve_here(request, lambda answer: respond(wrap_response(answer)))
 
-    def _warn_once(self, request: HttpRequest, respond: Respond) -> None:
-        """Handle another region's request here, and log a warning for the first one of that region."""
-        region = signed_region(request)
-        del self._handlers[region]
-        _log.warning(
-            "A request that is signed for %s came to the endpoint of %s, and is handled in that region. "
-            'To serve requests where they are signed for, set forward_regions to "on"; '
-            "see `trizone manual one-endpoint`.",
-            region.decode(),
-            self._settings.region,
+    def _refuse_foreign(self, request: HttpRequest, respond: Respond) -> None:
+        """Refuse another region's request, as DynamoDB does."""
+        signed, own = signed_region(request).decode(), self._settings.region
+        message = (
+            f"Credential should be scoped to a valid region. This endpoint is that of {own}, and the request is signed "
+            f"for {signed}. Give the client the region {own}, or see `trizone manual one-endpoint`."
         )
-        self._serve_here(request, respond)
+        request.leave_intake()
+        self._refuse(request, respond, ApiError("InvalidSignatureException", message))

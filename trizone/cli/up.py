@@ -146,12 +146,12 @@ def _add_options(up: Parser) -> None:
     add(
         "--throttling",
         choices=THROTTLING_MODES,
-        help="choose whether DynamoDB's throughput limits apply (default: off, unless trizone throttling changed it)",
+        help="choose whether DynamoDB's throughput limits apply (default: as before, or off)",
     )
     add(
         "--root-status",
         choices=("200", "400"),
-        help="answer GET / with this HTTP status; DynamoDB Local answers 400 (default: 200)",
+        help="answer GET / with this HTTP status; DynamoDB Local answers 400 (default: as before, or 200)",
     )
     add(
         "--set",
@@ -159,8 +159,16 @@ def _add_options(up: Parser) -> None:
         action="append",
         default=[],
         metavar="NAME=VALUE",
-        help="apply a setting to all processes that have it; see 'trizone manual configuration' "
-        "(repeatable; default: none)",
+        help="apply a setting to all processes that have it, at this and later starts; "
+        "see 'trizone manual configuration' (repeatable; default: as before)",
+    )
+    add(
+        "--unset",
+        type=str.lower,
+        action="append",
+        default=[],
+        metavar="NAME",
+        help="forget a setting of an earlier start (repeatable; default: none)",
     )
     add("--console", action="store_true", help="also serve the web console, for this machine's browsers")
     add_console_port(up)
@@ -228,20 +236,20 @@ def _add_layout_options(up: Parser) -> None:
     add(
         "--leaders",
         choices=("spread", "gathered"),
-        help="spread the partitions' leaders over all nodes, or gather them on one (default: by the number of cores)",
+        help="spread the partitions' leaders over all nodes, or gather them on one "
+        "(default: as before, or by the number of cores)",
     )
     add(
         "--replace-after",
         type=number_between(3, 86_400),
-        default=300,
         metavar="SECONDS",
-        help="replace a storage node that has been silent for this long (default: %(default)s)",
+        help="replace a storage node that has been silent for this long (default: as before, or 300)",
     )
     add(
         "--partition-bytes",
         type=byte_size,
         metavar="SIZE",
-        help="split a partition when it reaches this size (default: 10GiB)",
+        help="split a partition when it reaches this size (default: as before, or 10GiB)",
     )
 
 
@@ -256,13 +264,13 @@ def _add_security_options(up: Parser) -> None:
         "--credentials",
         type=Path,
         metavar="FILE",
-        help="accept the users in this TOML file, besides those of trizone user (default: none)",
+        help="accept the users in this TOML file, besides those of trizone user (default: as before, or none)",
     )
     add(
         "--key-file",
         type=Path,
         metavar="FILE",
-        help="encrypt users' secrets with the key in this file (default: a file in ~/.config/trizone)",
+        help="encrypt users' secrets with the key in this file (default: as before, or a file in ~/.config/trizone)",
     )
     add("--encrypt", action="store_true", help="encrypt all tables on disk, at this and all later starts")
     add(
@@ -356,7 +364,8 @@ def _run(arguments: argparse.Namespace, on_ready: Callable[[], None]) -> int:
 
     if arguments.ephemeral and arguments.data is not None:
         raise CommandError("Use either --data or --ephemeral: an ephemeral cluster keeps no data.")
-    for name in ("partition_bytes", "throttling", "root_status"):
+    of_placement = () if arguments.single_process else ("leaders", "replace_after")
+    for name in ("partition_bytes", "throttling", "root_status", *of_placement):
         if value := getattr(arguments, name):
             arguments.set = [*arguments.set, (name, str(value))]
     if arguments.dax and arguments.dax_port is None:
@@ -368,8 +377,6 @@ def _run(arguments: argparse.Namespace, on_ready: Callable[[], None]) -> int:
         auto_admins=arguments.auto_admins,
         routers=arguments.routers,
         region=arguments.region,
-        leaders=arguments.leaders,
-        replace_after=arguments.replace_after,
         ephemeral=arguments.ephemeral or arguments.single_process,
         single_process=arguments.single_process,
         auth=arguments.auth,
@@ -379,6 +386,7 @@ def _run(arguments: argparse.Namespace, on_ready: Callable[[], None]) -> int:
         encrypt=arguments.encrypt,
         encryption_key_file=arguments.encryption_key_file,
         settings=dict(arguments.set),
+        unset=arguments.unset,
         host=arguments.host,
         detach=arguments.detach,
         console=arguments.console or arguments.console_port is not None,

@@ -78,13 +78,23 @@ def with_values[S: Settings](settings: S, values: Mapping[str, str]) -> S:
     """Override settings with the `values` that apply to this service. Names are written as in files, values as in the
     environment. Raises SettingsError, also for a name that no service knows.
     """
-    every = _names(Settings) | RETIRED.keys()
     for name in values:
-        if name.lower() not in every:
-            raise SettingsError(f"{name} stands for no setting.{suggestion(closest(name, _names(Settings)))}")
+        check_name(name)
     environment = {PREFIX + name.upper(): value for name, value in values.items()}
     kind = type(settings)
     return _settings(kind, [("", msgspec.to_builtins(settings)), *_from_environment(kind, environment)])
+
+
+def check_name(name: str) -> None:
+    """Raise SettingsError unless some service has this setting, or once had it."""
+    if name.lower() not in (every := _names(Settings)) and name.lower() not in RETIRED:
+        raise SettingsError(f"{name} stands for no setting.{suggestion(closest(name, every))}")
+
+
+def is_text(name: str) -> bool:
+    """Return whether a setting holds text, and not a number or a switch."""
+    kinds = (kind for kind in _kinds(Settings) if name in kind.__struct_fields__)
+    return any(get_type_hints(kind)[name] not in (bool, int, float) for kind in kinds)
 
 
 def _content(path: str) -> bytes:
@@ -176,7 +186,11 @@ def environment_values(environment: Mapping[str, str]) -> dict[str, str]:
 
 def _names(kind: type[Settings]) -> set[str]:
     """The setting names of a class and its subclasses."""
-    return set(kind.__struct_fields__).union(*(_names(child) for child in kind.__subclasses__()))
+    return {name for each in _kinds(kind) for name in each.__struct_fields__}
+
+
+def _kinds(kind: type[Settings]) -> list[type[Settings]]:
+    return [kind, *(each for child in kind.__subclasses__() for each in _kinds(child))]
 
 
 def _value(text: str, hint: Any, variable: str) -> Any:

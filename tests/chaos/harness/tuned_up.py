@@ -50,7 +50,7 @@ def main() -> int:
     asked = arguments.parse_args()
     TunedLauncher.tuned = asked.tuned
     TunedLauncher.environments = asked.environments
-    options = UpOptions(asked.data, asked.port, leaders=asked.leaders)
+    options = UpOptions(asked.data, asked.port, settings={"leaders": asked.leaders} if asked.leaders else {})
     directory = DataDirectory(options.data)
     directory.lock()
     with ports.hold(options.port) as holder:

@@ -104,7 +104,8 @@ def main() -> int:
     arguments.add_argument("--leaders", choices=("spread", "gathered"), default="spread")
     asked = vars(arguments.parse_args())
     network = msgspec.convert(json.loads(asked.pop("network").read_text()), Network)
-    options = UpOptions(**asked)
+    settings = {name: str(asked.pop(name)) for name in ("leaders", "replace_after")}
+    options = UpOptions(**asked, settings=settings)
     ZonedLauncher.network = network
     directory = DataDirectory(options.data)
     directory.lock()

@@ -94,5 +94,5 @@ def test_a_released_table_with_a_made_up_key_stays_readable_when_the_endpoint_is
         for name, arn in (("from-old", backup), ("from-new", new)):
             client.restore_table_from_backup(TargetTableName=name, BackupArn=arn)
             await_items(client, name)
-    ended = finished("up", *options, timeout=60)
+    ended = finished("up", *options, "--unset", "kms_endpoint", timeout=60)
     assert (ended.returncode != 0, "needs --set kms_endpoint" in ended.stderr) == (True, True), ended.stderr

@@ -49,9 +49,15 @@ def test_a_client_deletes_the_table_of_the_region_that_it_signs_for(cluster):
     assert [region for region in (EAST, WEST) if "jars" in tables(cluster.endpoint_in(region), region)] == [EAST]
 
 
-def test_other_ports_unknown_regions_and_commands_stay_in_the_ports_region(cluster, monkeypatch):
-    east, west = (create(cluster.client(region=region)) for region in (EAST, WEST))
-    assert west in tables(cluster.endpoint_in(WEST), EAST)
+def test_another_port_refuses_to_delete_for_the_first_region(cluster):
+    name = create(cluster.client(region=WEST))
+    with pytest.raises(ClientError, match="InvalidSignatureException"):
+        client(cluster.endpoint_in(WEST), EAST).delete_table(TableName=name)
+    assert name in tables(cluster.endpoint_in(WEST), WEST)
+
+
+def test_unknown_regions_and_commands_stay_in_the_ports_region(cluster, monkeypatch):
+    east = create(cluster.client(region=EAST))
     assert east in tables(cluster.endpoint, "ap-south-1")
     for name, value in {"AWS_REGION": WEST, "AWS_ACCESS_KEY_ID": "any", "AWS_SECRET_ACCESS_KEY": "any"}.items():
         monkeypatch.setenv(name, value)
@@ -127,7 +133,7 @@ def post(endpoint, region, operation, body, headers=()):
 
 
 def assert_the_port_decides(first, second):
-    """Check that a client reaches the region of its endpoint, whichever it signs for, as it did up to 0.5.0."""
+    """Check that a client reaches the region of its endpoint, whichever it signs for."""
     name = create(client(first, WEST))
     assert (tables(first, EAST), tables(first, WEST)) == ([name], [name])
     assert (tables(second, EAST), tables(second, WEST)) == ([], [])
@@ -173,17 +179,13 @@ def test_regions_that_start_apart_find_each_other_but_not_a_copy(tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.timeout(240)
-def test_a_releases_folder_only_warns_until_the_setting_is_on(tmp_path):
+def test_an_old_releases_folder_refuses_until_the_setting_is_on(tmp_path):
     (tmp_path / "regions.json").write_text('{"format": 1, "replicators": {}}')
-    with only(EAST, tmp_path) as up:
-        endpoint = up.endpoint()
-        name = create(client(endpoint, WEST))
-        assert tables(endpoint, EAST) == [name]
-        assert WEST in up.line_with("forward_regions")
-    with only(EAST, tmp_path) as up:
-        assert tables(up.endpoint(), WEST) == [name]
-    with only(EAST, tmp_path, "--set", "forward_regions=on") as up, pytest.raises(ClientError, match="not running"):
+    with only(EAST, tmp_path) as up, pytest.raises(ClientError, match="InvalidSignatureException"):
         tables(up.endpoint(), WEST)
+    for options in (("--set", "forward_regions=on"), ()):
+        with only(EAST, tmp_path, *options) as up, pytest.raises(ClientError, match="not running"):
+            tables(up.endpoint(), WEST)
 
 
 @pytest.mark.slow

@@ -74,21 +74,28 @@ async def send(url, region, call=WHO, *, secret="secret", signer=SigV4Auth, trus
 
 
 @pytest.mark.parametrize(
-    ("mode", "signed", "served", "warnings"),
+    ("mode", "signed", "served"),
     [
-        ("on", EAST, EAST, 0),
-        ("on", "elsewhere", SOUTH, 0),
-        ("except-us-east-1", WEST, WEST, 0),
-        ("except-us-east-1", EAST, SOUTH, 1),
-        ("off", WEST, SOUTH, 1),
-        ("off", SOUTH, SOUTH, 0),
+        ("on", EAST, EAST),
+        ("on", "elsewhere", SOUTH),
+        ("except-us-east-1", WEST, WEST),
+        ("refuse", SOUTH, SOUTH),
+        ("off", WEST, SOUTH),
     ],
 )
-async def test_the_setting_and_the_signature_choose_the_region(start, caplog, mode, signed, served, warnings):
+async def test_the_setting_and_the_signature_choose_the_region(start, mode, signed, served):
     url = await start(SOUTH, {EAST: await start(EAST), WEST: await start(WEST)}, forward_regions=mode)
     for signer in (SigV4Auth, SigV4QueryAuth):
         assert f"<Arn>arn:aws:iam::{ACCOUNTS[served]}:root</Arn>" in (await send(url, signed, signer=signer))[1]
-    assert caplog.text.count("forward_regions") == warnings
+
+
+@pytest.mark.parametrize(("mode", "signed"), [("refuse", WEST), ("refuse", EAST), ("except-us-east-1", EAST)])
+async def test_another_regions_request_that_is_not_forwarded_is_refused(start, mode, signed):
+    url = await start(SOUTH, forward_regions=mode)
+    for call, refusal in ((WHO, (403, "SignatureDoesNotMatch")), (LIST, (400, "InvalidSignatureException"))):
+        status, text = await send(url, signed, call)
+        assert (status, refusal[1] in text) == (refusal[0], True)
+        assert f"Give the client the region {SOUTH}" in text
 
 
 @pytest.mark.parametrize(

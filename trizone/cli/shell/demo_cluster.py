@@ -58,8 +58,8 @@ def _serve(port: int) -> None:
     try:
         with temporary_folder() as folder:
             data = folder / "data"
-            settings = {"log_segment_bytes": str(LOG_SEGMENT_BYTES)}
-            up(UpOptions(data, port, leaders="spread", settings=settings), lambda: answer(directory=str(data)))
+            settings = {"log_segment_bytes": str(LOG_SEGMENT_BYTES), "leaders": "spread"}
+            up(UpOptions(data, port, settings=settings), lambda: answer(directory=str(data)))
     except CommandError as error:
         answer(error=str(error), code=error.code)
 

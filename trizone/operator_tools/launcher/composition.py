@@ -100,7 +100,6 @@ def compose(
     leaders: Leaders,
     access: Access,
     regions: RegionPlan | None = None,
-    replace_after: float = REPLACE_AFTER_S,
     host: str = HOST,
 ) -> list[ProcessSpec]:
     """Return all processes: auto-admins, storage nodes, routers and, with `regions`, a replicator.
@@ -131,7 +130,7 @@ def compose(
             data=str(data / name),
             peers=tuple(address(other) for other in admins if other != name),
             leaders=leaders,
-            replace_after=replace_after,
+            replace_after=REPLACE_AFTER_S,
         )
         add(name, "autoadmin", admin.listen, admin)
     for name, zone in nodes.items():
@@ -160,7 +159,7 @@ def compose(
             credentials_file=access.credentials_file,
             regions=region_names,
             replicators=() if regions is None else (regions.listen,),
-            forward_regions="except-us-east-1" if regions is not None and regions.forwards else "off",
+            forward_regions="except-us-east-1" if regions is not None and regions.forwards else "refuse",
             region_endpoints=tuple(f"{each}={(data.parent / each).resolve().as_uri()}" for each in region_names),
             region_archives=tuple(
                 f"{other}={(data.absolute().parent / other / 'archive').as_uri()}"

@@ -43,7 +43,7 @@ def with_key_file(directory: DataDirectory, cluster: ClusterFile, options: UpOpt
         known = _encrypted_region(root) or cluster
     if known.uses_kms:
         raise CommandError(
-            f"The cluster in {directory} uses KMS, so every start needs --set kms_endpoint=URL and the other kms_ "
+            f"The cluster in {directory} uses KMS, so it needs --set kms_endpoint=URL and the other kms_ "
             "settings, without --encrypt. For a cluster without KMS, name a new data directory with --data."
         )
     if not (options.encrypt or named or known.encryption_key):

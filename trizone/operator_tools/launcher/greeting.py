@@ -119,8 +119,7 @@ def _access(clusters: Sequence[Started], options: UpOptions) -> str:
 
 def _encryption(clusters: Sequence[Started], options: UpOptions) -> str:
     if options.settings.get("kms_endpoint"):
-        text = "All tables are encrypted with the keys of kms_endpoint."
-        return text if options.ephemeral else f"{text} Every start needs the same kms_ settings."
+        return "All tables are encrypted with the keys of kms_endpoint."
     files = " and ".join(sorted({cluster.encryption_key_file for cluster in clusters} - {""}))
     if not files:
         return ""

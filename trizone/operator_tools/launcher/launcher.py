@@ -33,7 +33,7 @@ from trizone.cluster.system.kernel import usable_cores
 from trizone.cluster.system.processes import raise_small_file_limit
 from trizone.errors import CommandError
 from trizone.migration.revival import revive
-from trizone.operator_tools.launcher import privacy, seed
+from trizone.operator_tools.launcher import privacy, remembered, seed
 from trizone.operator_tools.launcher.access import access_of
 from trizone.operator_tools.launcher.composition import (
     REPLICATOR,
@@ -86,6 +86,7 @@ def up(options: UpOptions, on_ready: Callable[[], None]) -> int:
             folder = stack.enter_context(temporary_folder())
             path = folder / "data"
             options = options.with_temporary_key(folder / "cluster.key")
+        options = remembered.with_remembered(options, path, path)
         check_options(options, [path])
         directory = DataDirectory(path)
         directory.lock()
@@ -163,6 +164,12 @@ class Launcher:
         # A copy of the directory has the same ids, and remembers the original's ports. This keeps the two apart.
         self._launch_id = SystemRandom().bytes(8).hex()
 
+        self._root = directory.path.parent if self._is_region else directory.path
+        with contextlib.suppress(OSError):  # a cluster must start on a full disk
+            remembered.keep_former(options, self._root, directory)
+        if taken := remembered.describe_taken(options, directory.path):
+            say(taken)
+
         # Describe the processes.
         wanted = ports_wanted(cluster, options.routers)
         if regions is not None:
@@ -171,7 +178,7 @@ class Launcher:
             wanted["cache"] = ("listen", "metrics")
         chosen = ports.choose(wanted, directory.ports())
         directory.write_ports(chosen)
-        leaders = options.leaders or leaders_for(cluster, len(usable_cores()))
+        leaders = leaders_for(cluster, len(usable_cores()))
         self._access = access_of(
             cluster.auth, cluster.cluster_id, directory.path, options.key_file, options.credentials
         )
@@ -184,7 +191,6 @@ class Launcher:
             leaders,
             self._access,
             regions,
-            options.replace_after,
             self._host,
         )
 
@@ -455,6 +461,8 @@ class Launcher:
             stop.cancel()
             ready.cancel()
             removal_check.cancel()
+        if not self._stop.is_set():
+            self._remember_settings()
         if self._gate and not self._stop.is_set():
             steps = [asyncio.create_task(self._prepare_and_open(self._gate)), asyncio.create_task(self._stop.wait())]
             done, pending = await asyncio.wait(steps, return_when=asyncio.FIRST_COMPLETED)
@@ -463,6 +471,13 @@ class Launcher:
             await asyncio.gather(*done)
         if not self._stop.is_set():
             self.is_ready.set()
+
+    def _remember_settings(self) -> None:
+        """Save this start's settings, now that every process has accepted them."""
+        try:
+            remembered.keep_current(self._options, self._root, self._directory)
+        except OSError as error:
+            self._report(f"The settings cannot be saved ({error.strerror}), so repeat them at the next start.")
 
     async def _wait_until_ready(self, waiting: list[ProcessRecord]) -> None:
         await wait_until_ready(tuple(waiting), waiting, self._is_unfit)

@@ -12,7 +12,7 @@ from trizone.cluster.ids import ZONE_LETTERS
 from trizone.cluster.runtime.ballast import ADMIN_BALLAST_BYTES, node_ballast_bytes
 from trizone.cluster.settings import FIRST_LOG_SEGMENT_BYTES, StorageNodeSettings
 from trizone.errors import CommandError
-from trizone.operator_tools.launcher.composition import REPLACE_AFTER_S, Leaders, overridden
+from trizone.operator_tools.launcher.composition import overridden
 from trizone.operator_tools.launcher.console import check_installed
 from trizone.operator_tools.launcher.seed import is_due
 from trizone.toolkit.local.data_directory import Auth, DataDirectory
@@ -50,8 +50,6 @@ class UpOptions:
     auto_admins: int | None = None
     routers: int = 1
     region: str | None = None
-    leaders: Leaders | None = None  # None: as suits the machine's cores
-    replace_after: float = REPLACE_AFTER_S
     ephemeral: bool = False
     single_process: bool = False
     auth: Auth | None = None
@@ -62,6 +60,11 @@ class UpOptions:
     encryption_key_file: Path | None = None
     settings: Mapping[str, str] = field(default_factory=dict)
     """Settings from docs/running/configuration.md, applied to every process that has them."""
+    unset: Sequence[str] = ()
+    former: Mapping[str, str] = field(default_factory=dict)
+    """The settings that the data directory remembers."""
+    taken: Mapping[str, str] = field(default_factory=dict)
+    """Those of them that this start takes over. They are part of `settings`."""
     host: str = HOST
     """The endpoint's IPv4 address or name. All other ports stay on loopback."""
     detach: bool = False

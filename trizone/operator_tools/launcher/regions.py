@@ -21,6 +21,7 @@ from trizone.operator_tools.launcher.composition import RegionPlan
 from trizone.operator_tools.launcher.greeting import announce_ready, regions_greeting
 from trizone.operator_tools.launcher.launcher import Launcher, load_or_bootstrap
 from trizone.operator_tools.launcher.options import UpOptions, check_options
+from trizone.operator_tools.launcher.remembered import with_remembered
 from trizone.operator_tools.launcher.supervisor import on_signals
 from trizone.toolkit.local import ports
 from trizone.toolkit.local.data_directory import (
@@ -58,11 +59,13 @@ def up_regions(options: UpOptions, names: Sequence[str], only: str | None, on_re
         if options.ephemeral:
             path = stack.enter_context(temporary_folder()) / "data"
         chosen = [only] if only else names
-        check_options(options, [path / name for name in chosen])
+        own = {name: with_remembered(options, path, path / name) for name in chosen}
+        for each in own.values():
+            check_options(each, [path / name for name in chosen])
         with explaining_os_errors(f"{path} cannot be written to"):
             found = region_ports(path, names, options.port)
-            launchers = [_launcher(stack, path, name, options, found) for name in chosen]
-        return asyncio.run(_run(launchers, options, on_ready))
+            launchers = [_launcher(stack, path, name, own[name], found) for name in chosen]
+        return asyncio.run(_run(launchers, own[chosen[0]], on_ready))
 
 
 def _launcher(stack: ExitStack, path: Path, name: str, options: UpOptions, found: dict[str, RegionPorts]) -> Launcher:

@@ -1,6 +1,7 @@
 """The folder in which `trizone up` keeps a cluster.
 
 cluster.json   the cluster's id and shape; made once, by the first start
+settings.json  the settings that later starts take over; only its owner may read it
 ports.json     loopback ports of every process, chosen once and kept while they are free
 run.json       the endpoint and the processes of the start that is running; removed when it ends
 lock           held by the launcher and all its children, for as long as one of them lives
@@ -54,7 +55,7 @@ class ClusterFile:
     encryption_key: str = ""
     """The id of that file's default key, which tells the file from others."""
     uses_kms: bool = False
-    """It was started with `kms_endpoint`, which every later start must repeat."""
+    """It was started with `kms_endpoint`, which no later start may lack."""
 
 
 @dataclass
@@ -195,6 +196,17 @@ class DataDirectory:
     def write_cluster(self, cluster: ClusterFile) -> None:
         """Write the cluster's id and shape."""
         write_json(self._cluster_file, asdict(cluster))
+
+    def settings(self) -> dict[str, str] | None:
+        """Read the remembered settings; None if no start has saved any. Raises CommandError."""
+        return self._read(self.path / "settings.json", dict[str, str])
+
+    def write_settings(self, settings: dict[str, str]) -> None:
+        """Remember these settings, which may hold secrets."""
+        path = self.path / "settings.json"
+        draft_of(path).unlink(missing_ok=True)
+        draft_of(path).touch(0o600)
+        write_json(path, settings)
 
     def ports(self) -> Ports:
         """Return the ports of the last start, or none if the file is damaged: others can be chosen."""

@@ -51,7 +51,7 @@ def test_a_hold_outlasts_the_setting_and_ends_without_a_restart(tmp_path, capsys
     with site.cluster("data", "--routers=1", "--set=feature_level_max=55"):
         assert "feature_level_max = 55" in site.command("cluster", "upgrade", "finish", code=1)
         site.command("cluster", "upgrade", "hold", "--endpoint", site.endpoint, alone=True)
-    with site.cluster("data", "--routers=1"):
+    with site.cluster("data", "--routers=1", "--unset=feature_level_max"):
         assert "Upgrades are held" in site.command("status")
         (state,) = json.loads(site.command("cluster", "upgrade", "finish", "--json"))
         assert state["feature_level"] == state["newest_level"] > 55
