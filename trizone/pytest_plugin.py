@@ -41,10 +41,11 @@ _OPTIONS = {
     "trizone": "send all DynamoDB calls of botocore and aiobotocore to a temporary Trizone",
     "trizone_reset": "like --trizone, and delete the tables that a test has created when it ends",
     "trizone_check": "like --trizone, and then rerun tests under DynamoDB's documented behaviours to find bugs",
-    "trizone_ci": "like --trizone, and hide your AWS credentials, and fail if no request arrives",
+    "trizone_ci": "like --trizone, and fail if no request arrives",
 }
 _SERVER_OPTIONS = {
     "trizone_lenient": "with --trizone, repair table definitions that only moto accepts",
+    "trizone_keep_credentials": "with --trizone, let the tests and their children use your AWS keys and profiles",
 }
 _CHECK_OPTIONS: dict[str, dict[str, Any]] = {
     "report": {"metavar": "FILE", "help": "write the findings of --trizone-check as JSON"},
@@ -128,6 +129,7 @@ def _redirect_if_asked(config: pytest.Config, arguments: object) -> None:
         chosen = {name for name in _SERVER_OPTIONS if getattr(arguments, name, False) or config.getini(name)}
         run = SuiteRun(
             lenient="trizone_lenient" in chosen,
+            keep_credentials="trizone_keep_credentials" in chosen,
             for_ci="trizone_ci" in enabled,
         )
         config.add_cleanup(run.close)

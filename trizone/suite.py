@@ -120,7 +120,7 @@ def off(test: _Test) -> _Test:
     return test
 
 
-def install(*, strict: bool = True, lenient: bool = False) -> SuiteServer:
+def install(*, strict: bool = True, lenient: bool = False, keep_credentials: bool = False) -> SuiteServer:
     """Send all DynamoDB calls of this process to Trizone until it exits, and return the server.
 
     This is for test runners other than pytest and unittest. Calling it again returns the same server.
@@ -128,9 +128,10 @@ def install(*, strict: bool = True, lenient: bool = False) -> SuiteServer:
     Args:
         strict: False means the same as `lenient=True`.
         lenient: Whether to repair the table definitions that only moto accepts, as `--trizone-lenient` does.
+        keep_credentials: Whether this process and its children keep the user's AWS keys and profiles.
     """
     if SuiteRun.current is None:
         atexit.register(refuse_late_calls)  # it runs after `finish`
-        atexit.register(finish, run := SuiteRun(lenient=lenient or not strict))
+        atexit.register(finish, run := SuiteRun(lenient=lenient or not strict, keep_credentials=keep_credentials))
         run.set_endpoint_variables()
     return server()

@@ -20,10 +20,10 @@ __all__ = ["main"]
 def main() -> None:
     """Run the tests that the command line names, and exit as unittest does.
 
-    It takes unittest's arguments, and four more. `--trizone-reset` deletes the tables of each test when it ends.
+    It takes unittest's arguments, and five more. `--trizone-reset` deletes the tables of each test when it ends.
     `--trizone-seed FOLDER` also loads that folder's files for each test. `--trizone-lenient` repairs the table
-    definitions that only moto accepts. `--trizone-ci` hides the user's AWS credentials, and fails a run without
-    requests.
+    definitions that only moto accepts. `--trizone-ci` fails a run without requests. `--trizone-keep-credentials` lets
+    the tests use the user's AWS keys and profiles.
 
     Raises:
         SystemExit: Always, with unittest's exit code, or with a message if the seed cannot be used.
@@ -32,11 +32,14 @@ def main() -> None:
     parser.add_argument("--trizone-reset", action="store_true", help="delete the tables of each test when it ends")
     parser.add_argument("--trizone-seed", metavar="FOLDER", type=os.path.abspath, help="load its files for each test")
     parser.add_argument("--trizone-lenient", action="store_true", help="repair tables that only moto accepts")
-    parser.add_argument("--trizone-ci", action="store_true", help="hide AWS credentials, and fail without requests")
+    parser.add_argument("--trizone-ci", action="store_true", help="fail if no request arrives")
+    parser.add_argument("--trizone-keep-credentials", action="store_true", help="let the tests use your AWS keys")
     options, others = parser.parse_known_args()
     if {"-h", "--help"}.intersection(others):
         parser.exit(message=f"{parser.format_help()}\nAll other arguments are those of python -m unittest.\n")
-    run = SuiteRun(lenient=options.trizone_lenient, for_ci=options.trizone_ci)
+    run = SuiteRun(
+        lenient=options.trizone_lenient, for_ci=options.trizone_ci, keep_credentials=options.trizone_keep_credentials
+    )
     atexit.register(finish, run)
     try:
         run.tables.use_seed(options.trizone_seed or "")

@@ -67,6 +67,7 @@ def run_with_server(arguments: argparse.Namespace, command: list[str]) -> int:
     arguments.set = [("root_status", "400"), *arguments.set]
     region = arguments.region or os.environ.get("AWS_REGION") or region_in(os.environ)
     options = _options(arguments, region, repairs=arguments.lenient or _has_strict_off(dict(arguments.set)))
+    options.keep_credentials = arguments.keep_credentials
     if arguments.check:
         return _check(arguments, command, up, options)
     return int(uvloop.run(run_program(command, up, options, needs_requests=arguments.ci)))

@@ -90,8 +90,9 @@ def define_run(run: Parser) -> None:
         help="run the command's pytest as with --trizone, even if its project has no Trizone",
     )
     run.add_argument(
-        "--ci", action="store_true", help="fail if no request arrives; with --pytest, also hide your AWS credentials"
+        "--ci", action="store_true", help="fail if no request arrives"
     )
+    run.add_argument("--keep-credentials", action="store_true", help="let the command use your AWS keys and profiles")
     run.add_argument(
         "--lenient",
         action="store_true",
@@ -453,11 +454,13 @@ def _run_pytest(arguments: argparse.Namespace, command: list[str]) -> int:
             options.append(f"--trizone-{name}={file.absolute()}")
     if arguments.ci:
         options.append("--trizone-ci")
+    if arguments.keep_credentials:
+        options.append("--trizone-keep-credentials")
     if arguments.lenient:
         options.append("--trizone-lenient")
     if not command or command[0].startswith("-"):
         command = ["pytest", *command]
-    return run_pytest(command, options, for_ci=arguments.ci)
+    return run_pytest(command, options, for_ci=arguments.ci, keep_credentials=arguments.keep_credentials)
 
 
 def add_console_port(command: Parser) -> None:

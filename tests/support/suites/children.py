@@ -1,4 +1,4 @@
-"""A suite that starts programs in every usual way, for `--trizone-ci` and a home with the key "private"."""
+"""A suite that starts programs in every usual way, for `--trizone` and a home with the key "private"."""
 
 import asyncio
 import multiprocessing
@@ -59,7 +59,7 @@ def test_a_child_gets_the_endpoint_and_a_dummy_key(way, trizone_server):
     shown = dict(line.split("=", 1) for line in Path("shown").read_text().splitlines())
     assert shown["AWS_ENDPOINT_URL_DYNAMODB"] == shown["AWS_ENDPOINT_URL_DYNAMODB_STREAMS"] == trizone_server.endpoint
     profiles = Path(shown["AWS_SHARED_CREDENTIALS_FILE"])
-    assert (shown["AWS_ACCESS_KEY_ID"], profiles.is_file(), profiles.read_text()) == ("any", True, "")
+    assert (shown["AWS_ACCESS_KEY_ID"], profiles.is_file(), "private" in profiles.read_text()) == ("any", True, False)
     assert shown["NODE_OPTIONS"].startswith("--no-warnings --require ")
 
 

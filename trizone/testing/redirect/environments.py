@@ -1,6 +1,6 @@
 """Points each child process of a test suite at the test server, whatever environment it is started with.
 
-It patches the functions that start programs, so that they add AWS's endpoint variables. It can also hide the user's
+It patches the functions that start programs, so that they add AWS's endpoint variables. It also hides the user's
 AWS credentials from the suite.
 """
 
@@ -19,15 +19,8 @@ from urllib.parse import urlsplit
 from trizone.testing.redirect.own_clusters import is_own_cluster
 from trizone.testing.redirect.patches import Patches
 from trizone.testing.redirect.workers import is_loopback, redirect_workers
-from trizone.toolkit.local.aws_environment import (
-    CREDENTIAL_FILES,
-    DUMMY_KEY,
-    ENDPOINT_VARIABLES,
-    NO_OTHER_KEYS,
-    empty_profiles,
-    is_hidden,
-    redirection,
-)
+from trizone.toolkit.local.aws_environment import CREDENTIAL_FILES, ENDPOINT_VARIABLES, is_hidden, redirection
+from trizone.toolkit.local.dummy_profiles import CONFIG, masked_credentials
 
 KEEP_VARIABLE: Final = "TRIZONE_KEEP_ENDPOINT"
 """If this is 1 for a child or for the suite, the child keeps an endpoint on loopback."""
@@ -157,14 +150,12 @@ def hidden_keys(patches: Patches) -> Iterator[dict[str, str]]:
 
     Files and roles stay hidden if a test clears variables.
     """
-    named_files = [os.environ.get(variable) for variable in CREDENTIAL_FILES]
-    hidden_files = {_real_path(file) for file in [*_USUAL_FILES, *named_files] if file}
-    patches.wrap("botocore.configloader", "raw_config_parse", partial(_parse_unless, hidden_files))
     patches.wrap("botocore.utils", "IMDSFetcher._assert_enabled", _disable_metadata)
     removed = {name: None for name in os.environ if is_hidden(name)}
     folder = tempfile.mkdtemp(prefix="trizone-profiles-")  # a TemporaryDirectory would end with a forked child
     try:
-        keys = NO_OTHER_KEYS | empty_profiles(Path(folder)) | DUMMY_KEY
+        keys = masked_credentials(Path(folder), os.environ)
+        patches.wrap("botocore.configloader", "raw_config_parse", partial(_parse_instead, _stand_ins(keys)))
         with changed_environment({**removed, **keys}):
             yield keys
     finally:
@@ -176,10 +167,21 @@ def _disable_metadata(original: _Method, fetcher: Any) -> None:
     original(fetcher)
 
 
-def _parse_unless(hidden: set[str], original: _Method, config_filename: Any, *arguments: Any, **keywords: Any) -> Any:
-    """Let botocore parse a configuration file, but read a `hidden` one as empty."""
-    is_users = config_filename is not None and _real_path(config_filename) in hidden
-    return original(os.devnull if is_users else config_filename, *arguments, **keywords)
+def _stand_ins(keys: Mapping[str, str]) -> dict[str, str]:
+    """Return the file to read in place of each of the user's, by real path. Only the configuration is not empty."""
+    named_files = [os.environ.get(variable) for variable in CREDENTIAL_FILES]
+    stand_ins = {_real_path(file): os.devnull for file in [*_USUAL_FILES, *named_files] if file}
+    variable, usual_file = CONFIG
+    return stand_ins | {_real_path(os.environ.get(variable) or usual_file): keys[variable]}
+
+
+def _parse_instead(
+    stand_ins: Mapping[str, str], original: _Method, config_filename: Any, *arguments: Any, **keywords: Any
+) -> Any:
+    """Let botocore parse a configuration file, or its stand-in if it has one."""
+    if config_filename is not None:
+        config_filename = stand_ins.get(_real_path(config_filename), config_filename)
+    return original(config_filename, *arguments, **keywords)
 
 
 def _real_path(file: str) -> str:

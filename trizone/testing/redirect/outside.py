@@ -45,6 +45,7 @@ PORTABLE: Final = (
     "trizone.toolkit.client.fault_client",
     "trizone.toolkit.local",
     "trizone.toolkit.local.aws_environment",
+    "trizone.toolkit.local.dummy_profiles",
     "trizone.toolkit.local.parent",
     "trizone.toolkit.local.tox_settings",
     "trizone.toolkit.terminal",

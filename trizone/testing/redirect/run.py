@@ -33,13 +33,14 @@ OFF: Final = "trizone_off"
 class SuiteRun:
     """A test run, whose requests go to its server until `close`. `warnings` and `has_failed` are for the summary.
 
-    A run `for_ci` hides the user's credentials, and its runner fails if no request arrives. A `lenient` run repairs
-    the table definitions that only moto accepts. `definitions` has the summary's line for each.
+    It hides the user's AWS credentials, unless `keep_credentials`. The runner of a run `for_ci` fails if no request
+    arrives. A `lenient` run repairs the table definitions that only moto accepts. `definitions` has the summary's line
+    for each.
     """
 
     current: ClassVar[SuiteRun | None] = None
 
-    def __init__(self, *, lenient: bool = False, for_ci: bool = False) -> None:
+    def __init__(self, *, lenient: bool = False, for_ci: bool = False, keep_credentials: bool = False) -> None:
         self.for_ci = for_ci
         self.has_failed = False
         self.warnings: list[str] = []
@@ -59,7 +60,7 @@ class SuiteRun:
         MotoStacks(self.process, patches, self._is_off, self.warnings.append)
         MotoBuckets(self.process, patches, self._is_off, self.warnings.append)
         stack.enter_context(changed_environment({"AWS_EC2_METADATA_DISABLED": "true"}))
-        keys = stack.enter_context(hidden_keys(patches)) if for_ci else {}
+        keys = {} if keep_credentials else stack.enter_context(hidden_keys(patches))
         self._children = ChildEnvironments(self.process.endpoint, patches, self.warnings.append, keys=keys)
         self._children.export()
         stack.callback(self.restore_endpoint_variables)

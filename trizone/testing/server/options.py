@@ -36,6 +36,8 @@ class ServerOptions:
     prepare: Prepare | None = None
     repairs: bool = False
     """Whether to repair the table definitions that moto accepts and DynamoDB refuses."""
+    keep_credentials: bool = False
+    """Whether the command of `trizone run` keeps the user's AWS keys and profiles."""
 
     def __post_init__(self) -> None:
         self.settings = without_retired(self.settings)

@@ -1,7 +1,7 @@
 """`trizone run`: runs a user's command beside the test server."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -15,7 +15,7 @@ from trizone.testing.server.runner_caches import active_caches, cache_advice, un
 from trizone.testing.server.server import running_server
 from trizone.testing.server.tox_support import with_tox_support
 from trizone.testing.server.user_command import passed_signals, run_command
-from trizone.toolkit.local.aws_environment import dummy_environment, empty_profiles
+from trizone.toolkit.local.aws_environment import dummy_environment, empty_profiles, redirection
 from trizone.toolkit.local.temporary import temporary_folder
 
 ADVICE: Final = (
@@ -43,16 +43,26 @@ async def run_program(command: Sequence[str], up: UpOptions, options: ServerOpti
         if early_signals:
             return 128 + early_signals[0]
         with temporary_folder() as folder:
-            environment = program_environment(command, folder, started.endpoint, options.region)
+            environment = program_environment(command, folder, started.endpoint, options)
             code = await run_command(uncached_command(command, folder), environment | uncached_variables(environment))
     return report_end(command, front, code, needs_requests=needs_requests)
 
 
-def program_environment(command: Sequence[str], folder: Path, endpoint: str, region: str) -> dict[str, str]:
+def program_environment(command: Sequence[str], folder: Path, endpoint: str, options: ServerOptions) -> dict[str, str]:
     """Return the environment that sends the command's requests to the endpoint. It needs the folder while it runs."""
     (plugins := folder / "python").mkdir()
-    redirected = partial(dummy_environment, endpoint=endpoint, region=region, variables=empty_profiles(folder))
+    if options.keep_credentials:
+        redirected = partial(_with_credentials, endpoint=endpoint, region=options.region)
+    else:
+        profiles = empty_profiles(folder)
+        redirected = partial(dummy_environment, endpoint=endpoint, region=options.region, variables=profiles)
     return with_tox_support(command, plugins, redirected)
+
+
+def _with_credentials(inherited: Mapping[str, str], endpoint: str, region: str) -> dict[str, str]:
+    """Return `inherited` with the endpoint and the region, and with whatever credentials it has."""
+    regions = {"AWS_REGION": region, "AWS_DEFAULT_REGION": region}
+    return {**inherited, **regions, **redirection(inherited, endpoint, regions)}
 
 
 def report_end(command: Sequence[str], front: Front, code: int, *, needs_requests: bool) -> int:

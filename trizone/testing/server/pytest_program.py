@@ -21,14 +21,8 @@ from trizone.testing.server.project_files import PYTEST_FILES, project_configura
 from trizone.testing.server.runner_caches import active_caches, cache_advice, uncached_command, uncached_variables
 from trizone.testing.server.tox_support import missed_environments, with_tox_support
 from trizone.testing.server.user_command import run_command
-from trizone.toolkit.local.aws_environment import (
-    DUMMY_KEY,
-    NO_OTHER_KEYS,
-    empty_profiles,
-    extended,
-    through_task_runners,
-    without_hidden,
-)
+from trizone.toolkit.local.aws_environment import extended, through_task_runners, without_hidden
+from trizone.toolkit.local.dummy_profiles import masked_credentials
 from trizone.toolkit.local.parent import import_path
 from trizone.toolkit.local.temporary import temporary_folder
 from trizone.toolkit.terminal.progress import warn
@@ -42,10 +36,11 @@ _PYTHON_PATH: Final = re.compile(r"^[\w. \t]*\bpythonpath\s*[=:]", re.MULTILINE)
 _EARLY_PLUGIN: Final = re.compile(r"""(?<![\w-])-p[\s"',]*+(?!no:)\w""")
 
 
-def run_pytest(command: Sequence[str], options: Sequence[str], *, for_ci: bool) -> int:
+def run_pytest(command: Sequence[str], options: Sequence[str], *, for_ci: bool, keep_credentials: bool) -> int:
     """Run the command, whose pytest gets the plugin with these options. Return its exit code. Raises CommandError.
 
-    A run `for_ci` hides the user's AWS credentials, and fails if the plugin is known to have missed its pytest.
+    The user's AWS credentials are hidden, unless `keep_credentials`. A run `for_ci` fails if the plugin is known to
+    have missed its pytest.
     """
     import webencodings
 
@@ -57,7 +52,7 @@ def run_pytest(command: Sequence[str], options: Sequence[str], *, for_ci: bool) 
         (folder / outside.SETTINGS_FILE).write_text(json.dumps({**settings, "options": options}))
         lists = {"PYTHONPATH": (os.pathsep, str(folder)), "PYTEST_PLUGINS": (",", MODULE)}
         added = "" if _needs_own_path_early(command) else search_path.added_options(folder, PATH_MODULE)
-        keys = NO_OTHER_KEYS | empty_profiles(folder) | DUMMY_KEY if for_ci else {}
+        keys = {} if keep_credentials else masked_credentials(folder, os.environ)
         redirected = partial(_environment, lists=lists, added_options=added, keys=keys)
         environment = with_tox_support(command, folder, redirected, lists)
         code = asyncio.run(

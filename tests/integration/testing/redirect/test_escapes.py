@@ -61,7 +61,7 @@ def home(tmp_path):
 
 @pytest.mark.extended
 def test_children_are_redirected_however_they_start(home):
-    output = run_suite(home, *PYTEST, "--trizone-ci", "children.py")
+    output = run_suite(home, *PYTEST, "--trizone", "children.py")
     warning = (
         "Warning: a child process got Trizone's endpoint instead of 127.0.0.1:1; TRIZONE_KEEP_ENDPOINT=1 keeps that."
     )
@@ -72,17 +72,28 @@ def test_children_are_redirected_however_they_start(home):
 @pytest.mark.parametrize(
     ("words", "key", "code"),
     [
-        ((*PYTEST, "-s", "--trizone"), "private", 0),
+        ((*PYTEST, "-s", "--trizone"), "any", 0),
+        ((*PYTEST, "-s", "--trizone", "--trizone-keep-credentials"), "private", 0),
+        (("trizone.unittest",), "any", 0),
+        (("trizone.unittest", "--trizone-keep-credentials"), "private", 0),
         ((*PYTEST, "-s", "--trizone-ci"), "any", 1),
         ((*PYTEST, "-rP", "--trizone-ci", "-p", "xdist", "-n2"), "any", 1),
         (("trizone.unittest", "--trizone-ci"), "any", 1),
     ],
 )
-def test_only_a_run_for_ci_hides_keys_and_needs_a_request(home, words, key, code):
+def test_a_run_hides_keys_and_one_for_ci_needs_a_request(home, words, key, code):
     (home / "test_it.py").write_text(KEEPS_ITS_KEY)
     done = run_python(home, *words)
     assert (done.returncode, f"own key {key}" in done.stdout) == (code, True), done.stdout
-    assert ("AWS_ACCESS_KEY_ID" in done.stdout) == ("Error: no request reached Trizone." in done.stdout) == bool(code)
+    assert ("AWS_ACCESS_KEY_ID" in done.stdout) == (key == "any")
+    assert ("Error: no request reached Trizone." in done.stdout) == bool(code)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(("options", "key"), [((), "any"), (("--keep-credentials",), "private")])
+def test_a_command_keeps_the_users_key_only_on_request(home, options, key):
+    shows = "import boto3; print('key', boto3.Session().get_credentials().access_key)"
+    assert f"key {key}" in run_python(home, "trizone", "run", *options, "--", sys.executable, "-c", shows).stdout
 
 
 @pytest.mark.slow

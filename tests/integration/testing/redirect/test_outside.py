@@ -119,8 +119,8 @@ def test_a_pytest_that_a_test_starts_gets_no_options(tmp_path):
 
 
 @pytest.mark.extended_once
-@pytest.mark.parametrize(("options", "key"), [((), "private"), (("--ci",), "any")])
-def test_a_run_for_ci_hides_keys_from_the_whole_command(tmp_path, options, key):
+@pytest.mark.parametrize(("options", "key"), [((), "any"), (("--keep-credentials",), "private")])
+def test_a_run_hides_keys_from_the_whole_command(tmp_path, options, key):
     (tmp_path / ".aws").mkdir()
     (tmp_path / ".aws/credentials").write_text("[default]\naws_access_key_id = private\naws_secret_access_key = b\n")
     shows = "import boto3; print('key', boto3.Session().get_credentials().access_key)"

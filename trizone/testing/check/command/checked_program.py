@@ -101,7 +101,7 @@ async def check_program(
     has_failed = False
     async with running_server(up, options, stop) as (front, started):
         with temporary_folder() as folder:
-            environment = program_environment(command, folder, started.endpoint, options.region)
+            environment = program_environment(command, folder, started.endpoint, options)
             program = _Program(command, environment, front, stop, folder, session.options.root)
             session.name_left_out(program.modules.excluded)
             refused: list[str] = []
