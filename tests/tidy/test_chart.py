@@ -90,7 +90,8 @@ def settings_of(role, pod, cluster_id="c1"):
     environment = {"POD_NAME": f"db-{role}-1-0"}
     for each in pod["containers"][0]["env"]:
         environment.setdefault(each["name"], expanded(each.get("value", "from-the-pod"), environment))
-    return read_settings(KINDS[role], [], {"TRIZONE_CLUSTER_ID": cluster_id, **environment})
+    cluster_file = {"TRIZONE_CLUSTER_ID": cluster_id, "TRIZONE_JOIN_TOKEN": "t" * 16}
+    return read_settings(KINDS[role], [], cluster_file | environment)
 
 
 @pytest.mark.slow

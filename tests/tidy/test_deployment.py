@@ -19,6 +19,7 @@ from trizone.cluster.settings import AutoAdminSettings, RouterSettings, Settings
 KUBERNETES = ROOT / "deploy" / "kubernetes"
 MANIFESTS = sorted(path.name for path in KUBERNETES.glob("*.yaml") if path.name != "kustomization.yaml")
 EXTENSIONS = {"PodMonitor", "PrometheusRule"}
+CLUSTER_FILE = {"TRIZONE_CLUSTER_ID": "c", "TRIZONE_JOIN_TOKEN": "t" * 16}
 SCHEMAS = "1.30"
 KINDS: dict[str, type[Settings]] = {
     "router": RouterSettings,
@@ -89,7 +90,7 @@ def test_pods_have_no_rights_and_settings_that_exist(pod: dict[str, Any]) -> Non
     name = environment.setdefault("POD_NAME", environment.get("TRIZONE_NAME", ""))
     name = f"{pod['metadata']['name']}-0" if name == "from-the-pod" else name
     environment = {key: re.sub(r"\$\([A-Z_]+\)", name, value) for key, value in environment.items()}
-    read_settings(kind, [], {"TRIZONE_CLUSTER_ID": "c", **environment})
+    read_settings(kind, [], CLUSTER_FILE | environment)
 
 
 def _compose_environments() -> list[tuple[str, str, dict[str, str]]]:
@@ -110,7 +111,7 @@ def test_containers_have_settings_that_exist() -> None:
     environments = _compose_environments()
     assert len(environments) > 10
     for _, command, environment in environments:
-        read_settings(KINDS[command], [], {"TRIZONE_CLUSTER_ID": "c", **environment})
+        read_settings(KINDS[command], [], CLUSTER_FILE | environment)
 
 
 def test_containers_drop_all_rights() -> None:

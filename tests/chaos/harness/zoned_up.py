@@ -50,7 +50,7 @@ class ZonedLauncher(Launcher):
             settings = msgspec.structs.replace(settings, listen=record.address, metrics_listen=record.metrics)
             if isinstance(settings, StorageNodeSettings) and told != record.address:
                 settings = msgspec.structs.replace(settings, advertise=told)
-        child = super()._child(replace(member, settings=settings))
+        child = super()._child(replace(member, settings=settings | {"join_token": "only-for-these-namespaces"}))
         if record.role == "storagenode":
             child.command = _in_namespace(child.command, self.network.zones[str(record.zone)]["namespace"])
         return child
@@ -105,7 +105,7 @@ def main() -> int:
     asked = vars(arguments.parse_args())
     network = msgspec.convert(json.loads(asked.pop("network").read_text()), Network)
     settings = {name: str(asked.pop(name)) for name in ("leaders", "replace_after")}
-    options = UpOptions(**asked, settings=settings)
+    options = UpOptions(**asked, settings=settings | {"join_token": "only-for-these-namespaces"})
     ZonedLauncher.network = network
     directory = DataDirectory(options.data)
     directory.lock()

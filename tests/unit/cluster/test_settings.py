@@ -5,6 +5,8 @@ from pathlib import Path
 from typing import get_origin, get_type_hints
 
 import pytest
+from functools import partial
+from trizone.cluster.settings import ReplicatorSettings
 
 from trizone.cluster.configuration import parse_settings, read_settings, with_values
 from trizone.cluster.settings import (
@@ -83,7 +85,7 @@ def test_auto_admin_has_one_member_or_three(peers: list[str]) -> None:
 
 
 def test_auto_admins_peers_may_name_all_of_its_members() -> None:
-    settings = AutoAdminSettings(cluster_id="c", data="d", listen="b:1", peers=("a:1", "b:1", "c:1"))
+    settings = AutoAdminSettings(cluster_id="c", data="d", join_token="t" * 16, listen="b:1", peers=("a:1", "b:1", "c:1"))
     check_settings(settings)
     assert settings.others == ("a:1", "c:1")
 
@@ -203,3 +205,21 @@ def test_a_given_archive_rate_limits_an_idle_cluster_even_if_it_is_the_default(v
     launchers_file = format_settings(with_values(parse_settings(AutoAdminSettings, least.encode(), "f"), values))
     for content in (own_file.encode(), launchers_file):
         assert parse_settings(AutoAdminSettings, content, "f").archive_limits_idle is limits_idle
+
+
+@pytest.mark.parametrize("listen", ["0.0.0.0:7000", "192.0.2.1:7000", "node.example.com:7000"])
+@pytest.mark.parametrize(
+    "kind",
+    [
+        partial(StorageNodeSettings, name="n", zone="z", data="d"),
+        partial(AutoAdminSettings, data="d"),
+        partial(ReplicatorSettings, regions_token="r" * 16),
+    ],
+)
+def test_an_internal_port_beyond_loopback_needs_a_token_or_a_certificate(kind, listen):
+    with pytest.raises(SettingsError, match="the same secret join_token"):
+        check_settings(kind(cluster_id="c", listen=listen))
+    check_settings(kind(cluster_id="c", listen=listen, join_token="t" * 16))
+    check_settings(kind(cluster_id="c", listen=listen, tls_certificate="c", tls_key="k", tls_authorities="a"))
+    for local in ("127.0.0.2:7000", "localhost:7000"):
+        check_settings(kind(cluster_id="c", listen=local))
