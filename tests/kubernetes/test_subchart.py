@@ -13,6 +13,7 @@ from tests.support.charts import parent_chart, released_chart
 pytestmark = [*MARKS, contained_only]
 
 WAIT = ("--wait", f"--timeout={TIMEOUT_S}s")
+ARCHIVE = {"existingClaim": "archive"}
 USER = 1_000_680_000
 OF_OPENSHIFT = {"runAsUser": USER, "runAsGroup": "none", "fsGroup": USER}
 """What OpenShift assigns: an id from the project's range, which the image does not know, and no primary group."""
@@ -46,7 +47,7 @@ def test_an_alias_runs_restarts_and_backs_up_under_another_user_id(tmp_path):
         serviceAccount={"create": True},
         priorityClassName="db",
         commonLabels={"team": "storage"},
-        archive={"existingClaim": "archive"},
+        archive=ARCHIVE,
         backups={"schedule": "@yearly"},
     )
     use = {"alias": "ordersDB", "condition": "ordersDB.enabled"}
@@ -75,12 +76,13 @@ def test_an_alias_runs_restarts_and_backs_up_under_another_user_id(tmp_path):
 def test_a_subchart_of_0_6_0_keeps_its_name_and_can_change_its_user_id(tmp_path):
     namespace = KubernetesNamespace("trizone-subchart", "shop-router-0")
     namespace.create()
+    namespace.add_archive()
     chart = released_chart("94c48c3d", tmp_path / "chart")
-    old = parent_chart(tmp_path / "old", {"db": values()}, [{"alias": "db"}], chart=chart)
+    old = parent_chart(tmp_path / "old", {"db": values(archive=ARCHIVE)}, [{"alias": "db"}], chart=chart)
     namespace.helm("install", "shop", old, *WAIT)
     endpoint = connect(namespace, "shop")
     volumes, secrets = uids(namespace.objects("pvc")), namespace.secrets()
-    own = values(enabled=True, podSecurityContext=OF_OPENSHIFT)
+    own = values(enabled=True, podSecurityContext=OF_OPENSHIFT, archive=ARCHIVE)
     uses = [{"alias": name, "condition": f"{name}.enabled"} for name in ("db", "cache")]
     new = parent_chart(tmp_path / "new", {"db": own, "cache": values(enabled=False)}, uses)
 

@@ -25,7 +25,7 @@ KINDS = {
     "operator": RouterSettings,
 }
 EXTENSIONS = {"PodMonitor", "PrometheusRule", "Certificate"}
-REQUIRED = {"image": {"repository": "trizone"}, "zones": ["1", "US_East.b", "no"]}
+REQUIRED = {"image": {"repository": "trizone"}, "zones": ["1", "US_East.b", "no"], "settings": {"archive": "none"}}
 OWN_SECRETS = {"secrets": {"create": False, "clusterId": "c1"}, "tls": {"source": "existing"}}
 EVERYTHING = {
     "secrets": {"drawOffline": True},
@@ -221,3 +221,10 @@ def test_the_chart_has_the_current_version_and_alert_rules():
     assert chart["version"] == chart["appVersion"] == version.partition(".dev")[0]
     own, source = CHART / "files/rules.yaml", ROOT / "deploy/prometheus/trizone.rules.yml"
     assert own.read_text().split("\ngroups:")[1] == source.read_text().split("\ngroups:")[1], "run `make generated`"
+
+
+@pytest.mark.extended
+def test_only_a_new_cluster_needs_an_archive_or_none():
+    values = OWN_SECRETS | {"settings": {}}
+    assert "settings.archive=none" in helm(values).stderr
+    assert objects_in(helm(values, ("template", "db", "--is-upgrade")))

@@ -73,7 +73,7 @@ class DrillProject:
         yield f"{region}-init", self._init(region)
         for name, address in admins.items():
             peers = ",".join(each for each in admins.values() if each != address)
-            settings = {"listen": address, "peers": peers, "data": "/data/auto-admin"}
+            settings = {"listen": address, "peers": peers, "data": "/data/auto-admin", "archive": "none"}
             yield name, self._process(region, "autoadmin", settings, disk=name) | {"hostname": name}
         for zone in zones:
             for name in (f"{zone}-{number}" for number in numbers):

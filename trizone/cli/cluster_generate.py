@@ -5,6 +5,7 @@ from pathlib import Path
 from trizone.cluster.runtime.file_kinds import exists
 from trizone.cluster.runtime.text_files import read_limited
 from trizone.cluster.security.access import AUTO_ADMIN
+from trizone.cluster.settings import NO_ARCHIVE
 from trizone.errors import CommandError, explaining_os_errors
 from trizone.operator_tools.servers.folder import ServersFolder
 from trizone.operator_tools.servers.servers_file import ServersFile
@@ -34,7 +35,7 @@ def generate(path: Path, directory: Path | None, decommissioned: list[str]) -> N
         print(f"{host} is no longer listed. Disable its units, and delete its /etc/trizone.")
     for moved in set(layout.of(AUTO_ADMIN)).difference(former.processes) if before else ():
         print(f"An auto-admin moves to {moved.host}. Stop the former one, and restart all processes one at a time.")
-    if former.archive and former.archive != layout.archive:
+    if former.archive not in ("", NO_ARCHIVE, layout.archive):
         warn(f"warning: backups and recovery points stay behind in {former.archive}, unless you copy it first.")
     if not exists(root / "certs/ca-key.pem"):
         warn(f"warning: {root / 'certs/ca-key.pem'} is missing. New servers and renewals will need it.")

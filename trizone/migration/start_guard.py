@@ -69,6 +69,11 @@ class StartGuard:
             await asyncio.sleep(INTERVAL_S)
         await asyncio.Event().wait()
 
+    async def has_founded_peer(self) -> bool:
+        """Return whether another member of auto-admin answers, and has the catalog of an existing cluster."""
+        answers = await asyncio.gather(*map(self._ask_auto_admin, self._auto_admins))
+        return any(each.catalog.version for each in answers if each is not None)
+
     async def _look(self, catalog: Topology) -> list[str]:
         """Raise StartError if an older process runs below the floor. Return the frozen ones that may do so."""
         asked = [self._ask_node(node, catalog) for node in catalog.nodes.values()]

@@ -127,7 +127,7 @@ tls:
   # An upgrade renews the chart's certificates after half their time, or when this number has changed.
   generation: 1
 
-# Where backups and point-in-time recovery go. Give one of the two.
+# Where backups and point-in-time recovery go. A new cluster needs one of the two, or `archive: none` in `settings`.
 archive:
   # A Secret with TRIZONE_ARCHIVE and the TRIZONE_S3_ variables.
   existingSecret: ""

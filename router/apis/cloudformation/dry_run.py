@@ -42,7 +42,7 @@ def dry_run(context: RequestContext, name: str, request: dict[str, Any], table: 
         case "UpdateTimeToLive" if table is not None:
             return update_time_to_live.changed_table(table, body["TimeToLiveSpecification"], context.clock.wall())
         case "UpdateContinuousBackups" if table is not None:
-            return with_recovery(table, body["PointInTimeRecoverySpecification"])
+            return with_recovery(table, body["PointInTimeRecoverySpecification"], context)
         case "PutResourcePolicy":
             stored = attachments_of(table, body["ResourceArn"]).resource_policy if table else ""
             check_enforceable(check_policy(body["Policy"]), stored, context)

@@ -4,29 +4,20 @@
 *window* is the period for which it can be restored from there.
 """
 
-import logging
 from typing import Any
 
 from trizone.router.core.context import RequestContext
 from trizone.router.tables.continuous_backups import describe_backups, find_backup_source, with_recovery
 from trizone.router.tables.table_changes import change_table
 
-_log = logging.getLogger(__name__)
-
 
 async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any]:
-    """Store the setting for point-in-time recovery, and warn if it protects nothing."""
+    """Store the setting for point-in-time recovery."""
     changed = await change_table(
         lambda: find_backup_source(body["TableName"], context),
-        lambda table: with_recovery(table, body["PointInTimeRecoverySpecification"]),
+        lambda table: with_recovery(table, body["PointInTimeRecoverySpecification"], context),
         context,
     )
-    if changed.recovery_days and context.storage.archive is None:
-        _log.warning(
-            "point-in-time recovery was enabled for table %s, but the cluster has no archive: "
-            "it keeps no backups and cannot restore the table",
-            changed.name,
-        )
     # Recovery is off, but the table is still being archived. Asking for its window makes the archiver notice that.
     if changed.archived and not changed.recovery_days:
         await context.catalog.archive.window(changed.id)  # the window ends now, even if it is enabled again at once

@@ -27,7 +27,7 @@ def write_settings(data, of_nodes):
     at = {name: reserved_address() for name in (*NODES, ADMIN, "router-1")}
     (data / "config").mkdir()
     for name, address in at.items():
-        settings = {"cluster_id": "disks", "listen": address, "metrics_listen": reserved_address()}
+        settings = {"cluster_id": "disks", "archive": "none", "listen": address, "metrics_listen": reserved_address()}
         settings |= {"partitions_per_table": 1} if name == ADMIN else {"name": name, "auto_admins": [at[ADMIN]]}
         settings |= {"seeds": [at[node] for node in NODES]} if name == "router-1" else {"data": str(data / name)}
         settings |= {"zone": name, "log_segment_bytes": 1 << 20, "scrub_interval": 2} if name in NODES else {}

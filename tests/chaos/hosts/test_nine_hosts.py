@@ -56,7 +56,7 @@ def servers(old: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Itera
 
 @pytest.fixture
 def archive(servers: Servers) -> Iterator[str]:
-    """The settings of step 8, for a running S3 server."""
+    """The archive's settings of step 3, for a running S3 server."""
     (folder := servers.data / "s3").mkdir()
     with Seaweed(folder, HUB_ADDRESS) as s3:
         s3.client.create_bucket(Bucket="backups")

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from tests.support.samples.autoadmin import CLUSTER, nodes
 from tests.support.waiting import eventually_async
@@ -70,7 +71,7 @@ class Process:
 @pytest.fixture
 async def process(tmp_path: Path) -> AsyncIterator[Process]:
     settings = AutoAdminSettings(
-        cluster_id=CLUSTER, data=str(tmp_path / "data"), listen=_free_address(), metrics_listen=_free_address()
+        cluster_id=CLUSTER, archive="none", data=str(tmp_path / "data"), listen=_free_address(), metrics_listen=_free_address()
     )
     made = Process(tmp_path, settings)
     yield made
@@ -152,3 +153,21 @@ async def test_a_taken_port_is_one_sentence_and_exit_code_2(process: Process) ->
         _, errors = await (running := await process.start()).communicate()
     assert running.returncode == 2
     assert errors.decode() == f"cannot listen on {process.settings.listen}: the port is in use.\n"
+
+
+@pytest.mark.extended
+async def test_only_a_new_cluster_needs_the_setting_archive(process: Process, tmp_path: Path) -> None:
+    chosen = process.settings
+    process.settings = replace(chosen, archive="")
+    refused = await process.start()
+    _, said = await refused.communicate()
+    assert (refused.returncode, b"needs the setting archive" in said) == (2, True)
+    assert not (tmp_path / "data").exists()
+
+    for archive, problems in (("none", 0), ("", 1)):
+        process.settings = replace(chosen, archive=archive)
+        started = await process.start()
+        await process.ready()
+        assert f"\ntrizone_autoadmin_archive_problems {problems}.0\n".encode() in await process.get("/metrics")
+        started.terminate()
+        await started.communicate()

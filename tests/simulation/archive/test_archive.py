@@ -490,7 +490,7 @@ def test_a_start_with_a_wrong_archive_setting_keeps_the_window(location, problem
 def test_recovery_that_was_enabled_without_an_archive_begins_when_there_is_one():
     async def story(world):
         await world.restart_admin(None)
-        assert "EarliestRestorableDateTime" not in await world.recover()
+        assert await world.recover() == {"PointInTimeRecoveryStatus": "DISABLED"}
         await world.put("a")
         before = world.clock.wall()
         await asyncio.sleep(1)

@@ -155,7 +155,7 @@ class World:
             cluster_id=CLUSTER,
             data="unused",
             listen=ADDRESS,
-            **settings,  # type: ignore[arg-type]
+            **{"archive": "none"} | settings,  # type: ignore[arg-type]
         )
         self.client = MemoryTransport(self.network)
         self.nodes = [FakeNode(self.network, place) for place in nodes()]

@@ -13,6 +13,7 @@ from trizone.api.table_names import table_name
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, Topology
 from trizone.cluster.features import SUPPORTED_LEVEL
+from tests.support.simulated.objects import MemoryObjectStorage
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.table import Table, Throughput, decode_table
@@ -116,7 +117,7 @@ def context(catalog: Catalog, executor: Executor | None = None) -> RequestContex
     """A request's context."""
     executor = executor or Executor()
     executor.topology = catalog.topology
-    return request_context(catalog=catalog, executor=executor)
+    return request_context(catalog=catalog, executor=executor, storage=MemoryObjectStorage())
 
 
 async def ask(operation: str, body: dict[str, Any], catalog: Catalog, executor: Executor | None = None) -> Any:

@@ -263,3 +263,14 @@ def test_prometheus_accepts_its_files():
     generated(LARGE)
     said = subprocess.check_output(["promtool", "check", "config", ROOT / "prometheus/prometheus.yml"], text=True)
     assert "1 rule files found" in said
+
+
+def test_only_a_new_cluster_needs_an_archive_or_none():
+    without = SMALL.partition("[settings]")[0]
+    with pytest.raises(CommandError, match=r"settings\.archive: a new cluster needs"):
+        generated(without)
+    assert not ROOT.exists()
+    generated(f'{without}[settings]\narchive = "none"')
+    assert settings_of("a1", "autoadmin").archive == "none"
+    generated(without)
+    assert settings_of("a1", "autoadmin").archive == ""

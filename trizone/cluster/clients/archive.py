@@ -65,6 +65,10 @@ class ArchiveClient:
         source = ArchivedPeriod(reply.root, table, Period(reply.earliest_ms, reply.latest_ms))
         return RecoveryWindow(source, msgspec.json.decode(reply.timeline or b"{}", type=Timeline))
 
+    async def is_missing(self) -> bool:
+        """Return whether auto-admin's leader says that it has no archive. Raises ApiError."""
+        return (await self._call(admin_pb2.ArchiveRequest())).lacks_archive
+
     async def agreed_time(self) -> float | None:
         """Return the region's time, if auto-admin knows it. Raises ApiError."""
         return (await self._call(admin_pb2.ArchiveRequest())).agreed_time or None

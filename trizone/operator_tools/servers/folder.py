@@ -61,6 +61,9 @@ class ServersFolder:
             settings = settings_files(file, layout)
             units = unit_files(file, layout)
             _check_dropped_nodes(file, former, layout, decommissioned)
+            if not (former.processes or layout.archive):
+                problem = 'a new cluster needs a place for its backups, such as "s3://bucket", or "none" to go without'
+                raise file.mistake(problem, "settings", "archive")
             with self._locked(former):
                 self._provide_secrets(file, is_new=not former.processes)
                 servers = {

@@ -15,6 +15,7 @@ from msgspec import Meta
 from trizone.cluster.configuration import problem_text
 from trizone.cluster.runtime.text_files import TextError, closest, parse_toml, suggestion
 from trizone.cluster.security.access import DOMAIN
+from trizone.cluster.settings import NO_ARCHIVE
 from trizone.errors import CommandError
 
 SERVERS_MAX: Final = 1_000
@@ -97,7 +98,7 @@ class ServersFile:
         self.servers = self._servers(top.servers)
         self.endpoint_host, self.endpoint_port = self._endpoint(top.endpoint)
         self.backups = None if top.backups is None else self._section(top.backups, BackupPlan, "backups")
-        if self.backups and not self.settings.get("archive"):
+        if self.backups and self.settings.get("archive", "") in ("", NO_ARCHIVE):
             raise self.mistake('backups need a place, such as archive = "s3://bucket" under [settings]', "backups")
 
     def mistake(self, problem: str, *path: str) -> CommandError:

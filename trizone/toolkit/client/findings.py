@@ -191,8 +191,11 @@ def of_hot_partitions(status: Status) -> Iterator[StatusFinding]:
 
 def of_archive(status: Status) -> Iterator[StatusFinding]:
     """Yield the archive's problems. One about a past event is only a note once an operator has acknowledged it."""
-    for problem in status.archive.problems if status.archive else ():
-        finding = StatusFinding("warning", ARCHIVE, f"Archive: {problem}", "Read auto-admin's log.")
+    if status.archive is None:
+        return
+    remedy = "Read auto-admin's log." if status.archive.location else 'To go without backups, set it to "none".'
+    for problem in status.archive.problems:
+        finding = StatusFinding("warning", ARCHIVE, f"Archive: {problem}", remedy)
         event = next((each for each in status.past_events if each.text == problem), None)
         if event is None:
             yield finding

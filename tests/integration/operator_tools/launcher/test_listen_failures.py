@@ -16,7 +16,7 @@ MISSING = "192.0.2.1:7000"  # reserved for documentation; binding to it fails lo
 ADMIN = 'auto_admins = ["{admin}"]\n'
 SETTINGS = {
     "storagenode": ADMIN + 'data = "data"\nname = "node"\nzone = "a"\n',
-    "autoadmin": 'data = "data"\n',
+    "autoadmin": 'data = "data"\narchive = "none"\n',
     "router": ADMIN + 'auth = "warn"\ncredentials_file = "users.toml"\n',
     "replicator": ADMIN,
 }

@@ -20,6 +20,7 @@ pytestmark = pytest.mark.extended
 SERVICES = ("router", "storagenode", "autoadmin", "replicator")
 COMPLETE = {
     "TRIZONE_CLUSTER_ID": "a-cluster",
+    "TRIZONE_ARCHIVE": "none",
     "TRIZONE_ZONE": "a",
     "TRIZONE_NAME": "one",
     "TRIZONE_LISTEN": "127.0.0.1:0",
