@@ -4,8 +4,7 @@
 #   docker compose -f deploy/compose.regions.yaml up --build --wait
 #
 # Then talk to us-east-1 at http://127.0.0.1:8001, to eu-central-1 at port 8002 and to ap-northeast-1 at port 8003. The
-# replicators share a secret: set REGIONS_TOKEN to one of your own (at least 16 characters) before anybody else can
-# reach them.
+# replicators share a secret: that of REGIONS_TOKEN (at least 16 characters), or one that the first start draws.
 name: trizone-regions
 
 x-service: &service
@@ -24,7 +23,6 @@ x-init: &init
   healthcheck: { disable: true }
 
 x-regions: &regions us-east-1,eu-central-1,ap-northeast-1
-x-token: &token ${REGIONS_TOKEN:-only-for-trying-on-one-machine}
 
 x-us: &us
   <<: *service
@@ -55,6 +53,23 @@ x-ap-environment: &ap-environment
   TRIZONE_DATA_SLOTS: "true"
 
 services:
+  regions-secret:
+    <<: *init
+    environment: { REGIONS_TOKEN: "${REGIONS_TOKEN:-}" }
+    working_dir: /cluster
+    entrypoint: [python3, -c]
+    command:
+      - |
+        import json, os, pathlib, secrets
+        from trizone.operator_tools.servers.cluster_secrets import write_private
+
+        file, given = pathlib.Path("regions.toml"), os.environ["REGIONS_TOKEN"]
+        if given or not file.exists():
+            token = json.dumps(given or secrets.token_hex(32), ensure_ascii=False)
+            write_private(file, f"regions_token = {token}".encode())
+    # The image has that folder, so a new volume there belongs to its user.
+    volumes: ["regions:/cluster"]
+
   us-init:
     <<: *init
     build: { context: .., dockerfile: deploy/Dockerfile }
@@ -97,13 +112,15 @@ services:
     <<: *us
     hostname: us-replicator
     networks: [us, regions]
-    command: [replicator, --config, /cluster/cluster.toml]
+    command: [replicator, --config, /cluster/cluster.toml, --config, /regions/regions.toml]
     environment:
       TRIZONE_AUTO_ADMINS: us-auto-admin:7000
       TRIZONE_LISTEN: 0.0.0.0:7100
       TRIZONE_PEERS: eu-central-1=eu-replicator:7100,ap-northeast-1=ap-replicator:7100
-      TRIZONE_REGIONS_TOKEN: *token
-    volumes: ["us-cluster:/cluster:ro"]
+    depends_on:
+      us-init: { condition: service_completed_successfully }
+      regions-secret: { condition: service_completed_successfully }
+    volumes: ["us-cluster:/cluster:ro", "regions:/regions:ro"]
 
   eu-init:
     <<: *init
@@ -146,13 +163,15 @@ services:
     <<: *eu
     hostname: eu-replicator
     networks: [eu, regions]
-    command: [replicator, --config, /cluster/cluster.toml]
+    command: [replicator, --config, /cluster/cluster.toml, --config, /regions/regions.toml]
     environment:
       TRIZONE_AUTO_ADMINS: eu-auto-admin:7000
       TRIZONE_LISTEN: 0.0.0.0:7100
       TRIZONE_PEERS: us-east-1=us-replicator:7100,ap-northeast-1=ap-replicator:7100
-      TRIZONE_REGIONS_TOKEN: *token
-    volumes: ["eu-cluster:/cluster:ro"]
+    depends_on:
+      eu-init: { condition: service_completed_successfully }
+      regions-secret: { condition: service_completed_successfully }
+    volumes: ["eu-cluster:/cluster:ro", "regions:/regions:ro"]
 
   ap-init:
     <<: *init
@@ -195,13 +214,15 @@ services:
     <<: *ap
     hostname: ap-replicator
     networks: [ap, regions]
-    command: [replicator, --config, /cluster/cluster.toml]
+    command: [replicator, --config, /cluster/cluster.toml, --config, /regions/regions.toml]
     environment:
       TRIZONE_AUTO_ADMINS: ap-auto-admin:7000
       TRIZONE_LISTEN: 0.0.0.0:7100
       TRIZONE_PEERS: us-east-1=us-replicator:7100,eu-central-1=eu-replicator:7100
-      TRIZONE_REGIONS_TOKEN: *token
-    volumes: ["ap-cluster:/cluster:ro"]
+    depends_on:
+      ap-init: { condition: service_completed_successfully }
+      regions-secret: { condition: service_completed_successfully }
+    volumes: ["ap-cluster:/cluster:ro", "regions:/regions:ro"]
 
 networks:
   us: {}
@@ -210,6 +231,7 @@ networks:
   regions: {}
 
 volumes:
+  regions: {}
   us-cluster: {}
   us-archive: {}
   us-auto-admin: {}

@@ -14,7 +14,7 @@ import yaml
 from tests.support.programs import needs
 from tests.support.sources import ROOT
 from trizone.cluster.configuration import read_settings
-from trizone.cluster.settings import AutoAdminSettings, RouterSettings, Settings, StorageNodeSettings
+from trizone.cluster.settings import AutoAdminSettings, ReplicatorSettings, RouterSettings, Settings, StorageNodeSettings
 
 KUBERNETES = ROOT / "deploy" / "kubernetes"
 MANIFESTS = sorted(path.name for path in KUBERNETES.glob("*.yaml") if path.name != "kustomization.yaml")
@@ -170,4 +170,22 @@ def test_each_of_the_three_regions_has_both_others_as_peers() -> None:
         assert set(services[f"{short}-replicator"]["environment"]["TRIZONE_PEERS"].split(",")) == peers
         assert set(services[f"{short}-router"]["environment"]["TRIZONE_REGIONS"].split(",")) == set(regions.values())
     for name, service in services.items():
-        assert all(volume.startswith(name[:3]) for volume in service["volumes"])
+        assert all(volume.startswith((name[:3], "regions:")) for volume in service["volumes"])
+
+
+def test_the_regions_draw_their_secret_once(tmp_path: Path) -> None:
+    service = yaml.safe_load((ROOT / "deploy/compose.regions.yaml").read_text())["services"]["regions-secret"]
+
+    def token_after_start(volume: str, given: str = "") -> str:
+        (folder := tmp_path / volume).mkdir(exist_ok=True)
+        command = [sys.executable, *service["entrypoint"][1:], *service["command"]]
+        subprocess.run(command, cwd=folder, env={"REGIONS_TOKEN": given}, check=True)
+        return read_settings(ReplicatorSettings, [f"{folder}/regions.toml"], CLUSTER_FILE).regions_token
+
+    assert token_after_start("one") == token_after_start("one") != token_after_start("two")
+    assert token_after_start("one", given := 'a "secret" of my own') == given
+
+
+def test_no_secret_has_a_public_default() -> None:
+    for file in (ROOT / "deploy").glob("compose*.yaml"):
+        assert not re.findall(r"(?:TOKEN|PASSWORD|SECRET|KEY)\w*:-[^}$]", file.read_text()), file.name
