@@ -140,7 +140,7 @@ def test_the_image_adds_no_set_user_id_program():
 
 
 def test_an_unwritable_volume_below_data_ends_the_start():
-    command = ["docker", "run", "--rm", "--user", "1234", "-v", "/data/data", "trizone"]
+    command = ["docker", "run", "--rm", "--user", "1234", "-v", "/data/data", "-e", "TRIZONE_AUTH=off", "trizone"]
     done = subprocess.run(command, capture_output=True, text=True, timeout=60)
     assert done.returncode == 2
     assert "data" in done.stderr

@@ -48,7 +48,7 @@ def container(*options):
 
 
 def test_one_container_serves_and_keeps_its_data_over_a_restart():
-    with container("--read-only", "--cap-drop", "ALL", "--volume", "/data") as name:
+    with container("--read-only", "--cap-drop", "ALL", "--volume", "/data", "--env", "TRIZONE_AUTH=off") as name:
         client = connect(ENDPOINT, ("any", "any"))
         create(client)
         client.put_item(TableName=TABLE, Item=ITEM)

@@ -305,7 +305,11 @@ def _container(arguments: argparse.Namespace) -> int:
             f"elsewhere give trizone up the options --host {ALL_ADDRESSES} --auth enforce."
         )
 
+    from trizone.operator_tools.container.exposure import check_default_auth
+
     _add_environment(arguments)
+    if not (arguments.auth or dict(arguments.set).get("auth") or arguments.ephemeral or arguments.single_process):
+        check_default_auth(arguments.data or DATA_DEFAULT)
     # Commands inside the container look in ./data by default. If the cluster is elsewhere, record its port for them.
     if arguments.port and (arguments.ephemeral or arguments.single_process or arguments.data):
         with contextlib.suppress(OSError):  # commands still find the cluster with --port

@@ -77,7 +77,7 @@ def _data_directory(command: JavaCommand) -> Path:
     base = HOME if Path.cwd() == WORKING_DIRECTORY else Path.cwd()
     folder = base / command.db_path
     places = (folder, WORKING_DIRECTORY, WORKING_DIRECTORY / command.db_path, WORKING_DIRECTORY / "data")
-    data = next(filter(_is_on_volume, places), folder) / FOLDER
+    data = next(filter(is_on_volume, places), folder) / FOLDER
     if not _is_writable(data):
         problem = f"User {os.geteuid()} cannot write to {data}"
         advice = ADVICE if os.geteuid() == DYNAMODB_LOCAL_USER_ID else f"{ADVICE}, {TARGET_ADVICE}"
@@ -105,7 +105,7 @@ def _is_writable(path: Path) -> bool:
     return os.access(_nearest_existing(path), os.W_OK | os.X_OK)
 
 
-def _is_on_volume(path: Path) -> bool:
+def is_on_volume(path: Path) -> bool:
     """Return whether the path is at or below a mount point other than the root."""
     path = Path(os.path.realpath(path))
     return any(map(os.path.ismount, (path, *path.parents[:-1]))) and path != path.parent
