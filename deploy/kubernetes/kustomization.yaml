@@ -1,12 +1,9 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-namespace: trizone
+namespace: trizone-db
 resources:
   - namespace.yaml
-  - auto-admin.yaml
-  - storagenode.yaml
-  - router.yaml
-  - network.yaml
+  - trizone.yaml
   - monitoring.yaml
 images:
   - name: trizone

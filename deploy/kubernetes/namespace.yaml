@@ -1,6 +1,6 @@
 apiVersion: v1
 kind: Namespace
 metadata:
-  name: trizone
+  name: trizone-db
   labels:
     pod-security.kubernetes.io/enforce: restricted

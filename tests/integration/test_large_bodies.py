@@ -21,7 +21,7 @@ from trizone.router.apis.registry import APIS
 pytestmark = pytest.mark.slow
 
 CLIENTS = 20
-MEMORY_MAX = 1 << 30  # as in deploy/kubernetes/router.yaml
+MEMORY_MAX = 1 << 30  # as in deploy/helm/trizone/values.yaml
 FORM = "content-type: application/x-www-form-urlencoded"
 JSON = "content-type: application/json"
 VALIDATE = "Action=ValidateTemplate&Version=2010-05-15&"

@@ -50,7 +50,7 @@ def create_table(folder):
     [
         ("docs/running/security.md", "certs/https.pem"),
         ("docs/running/by-hand.md", "certs/admin-3.pem"),
-        ("deploy/kubernetes/README.md", "secret/admin.toml"),
+        ("deploy/kubernetes/README.md", "certs/https.pem"),
     ],
 )
 def test_creating_secrets_and_certificates(path, created, tmp_path):

@@ -212,6 +212,8 @@ def all_differences() -> Iterator[str]:
         **files(ROOT),
     }
     expected = {name: section for name, section in RECORDED.items() if name not in LIVE_SECTIONS}
+    # The chart's rendering has replaced these in another namespace. An installation keeps its own, which still work.
+    expected["deploy"] = {name: each for name, each in expected["deploy"].items() if "/kubernetes/" not in name}
     return differences(expected, found, LAST_RELEASE)
 
 

@@ -11,13 +11,13 @@ import kubernetes_validate
 import pytest
 import yaml
 
-from tests.support.programs import needs
+from tests.support.programs import needs, path_of
 from tests.support.sources import ROOT
 from trizone.cluster.configuration import read_settings
 from trizone.cluster.settings import AutoAdminSettings, ReplicatorSettings, RouterSettings, Settings, StorageNodeSettings
 
 KUBERNETES = ROOT / "deploy" / "kubernetes"
-MANIFESTS = sorted(path.name for path in KUBERNETES.glob("*.yaml") if path.name != "kustomization.yaml")
+MANIFESTS = sorted(path.name for path in KUBERNETES.glob("*.yaml") if path.stem not in ("kustomization", "values"))
 EXTENSIONS = {"PodMonitor", "PrometheusRule"}
 CLUSTER_FILE = {"TRIZONE_CLUSTER_ID": "c", "TRIZONE_JOIN_TOKEN": "t" * 16}
 SCHEMAS = "1.30"
@@ -33,7 +33,7 @@ def _objects() -> list[dict[str, Any]]:
 
 
 def _pods() -> list[dict[str, Any]]:
-    return [each for each in _objects() if each["kind"] in ("StatefulSet", "Deployment")]
+    return [each for each in _objects() if each["kind"] == "StatefulSet"]
 
 
 @pytest.mark.parametrize("name", MANIFESTS)
@@ -57,9 +57,10 @@ def test_the_kustomization_names_all_manifests() -> None:
 def test_an_update_stops_one_replica_at_a_time_and_a_cold_start_cannot_deadlock() -> None:
     services = {each["metadata"]["name"]: each["spec"] for each in _objects() if each["kind"] == "Service"}
     sets = [each["spec"] for each in _objects() if each["kind"] == "StatefulSet"]
-    assert [spec["updateStrategy"] for spec in sets if "storage" in spec["serviceName"]] == [{"type": "OnDelete"}] * 3
+    assert [spec["updateStrategy"] for spec in sets] == [{"type": "OnDelete"}] * 7
     for spec in sets:
-        assert spec["template"]["spec"]["containers"][0]["readinessProbe"]["httpGet"]["path"] == "/readyz?synced"
+        path = spec["template"]["spec"]["containers"][0]["readinessProbe"]["httpGet"]["path"]
+        assert path == ("/readyz?connected" if spec["serviceName"] == "trizone-router" else "/readyz?synced")
         assert spec["podManagementPolicy"] == "Parallel"
         assert services[spec["serviceName"]]["publishNotReadyAddresses"]
 
@@ -90,7 +91,20 @@ def test_pods_have_no_rights_and_settings_that_exist(pod: dict[str, Any]) -> Non
     name = environment.setdefault("POD_NAME", environment.get("TRIZONE_NAME", ""))
     name = f"{pod['metadata']['name']}-0" if name == "from-the-pod" else name
     environment = {key: re.sub(r"\$\([A-Z_]+\)", name, value) for key, value in environment.items()}
-    read_settings(kind, [], CLUSTER_FILE | environment)
+    settings = read_settings(kind, [], CLUSTER_FILE | environment)
+    assert settings.tls_certificate
+    assert not isinstance(settings, RouterSettings) or (settings.auth == "enforce" and settings.https_certificate)
+
+
+def test_the_manifests_hold_no_secret() -> None:
+    assert "Secret" not in {each["kind"] for each in _objects()}
+
+
+def test_the_manifests_are_the_charts_rendering(tmp_path: Path) -> None:
+    subprocess.run([sys.executable, ROOT / "tools/kubernetes_manifests.py", path_of("helm"), tmp_path], check=True)
+    for name in ("trizone.yaml", "monitoring.yaml"):
+        fresh, committed = (list(yaml.safe_load_all((each / name).read_text())) for each in (tmp_path, KUBERNETES))
+        assert fresh == committed, "`make generated` brings deploy/kubernetes up to date"
 
 
 def _compose_environments() -> list[tuple[str, str, dict[str, str]]]:
@@ -152,7 +166,7 @@ def test_systemd_takes_the_unit(tmp_path: Path) -> None:
     ("tool", "made"),
     [
         ("configuration.py", "docs/running/configuration.md"),
-        ("kubernetes_rules.py", "deploy/kubernetes/monitoring.yaml"),
+        ("kubernetes_rules.py", "deploy/helm/trizone/files/rules.yaml"),
     ],
 )
 def test_generated_files_are_fresh(tool: str, made: str, tmp_path: Path) -> None:

@@ -1,17 +1,19 @@
-"""The script that restarts storage nodes on Kubernetes, against a stand-in for kubectl."""
+"""The script that restarts the pods on Kubernetes, against a stand-in for kubectl."""
 
 import os
 import subprocess
 from pathlib import Path
 
-SCRIPT = Path(__file__).parents[3] / "deploy" / "kubernetes" / "restart-storage-nodes.sh"
+SCRIPT = Path(__file__).parents[3] / "deploy" / "kubernetes" / "restart-pods.sh"
 
 # After a deletion, successive polls find the pod missing, then not ready, then ready.
 KUBECTL = """#!/bin/sh
 state=$(cat state)
 case "$*" in
     *statefulsets*) echo 1 1 1 ;;
-    *"--output name") printf 'pod/a\\npod/b\\npod/c\\n' ;;
+    *"=autoadmin --output name") echo pod/a ;;
+    *"=storagenode --output name") echo pod/b ;;
+    *"=router --output name") echo pod/c ;;
     *" delete "*) echo "$4 while $state" >>deleted; echo missing >state ;;
     *) printf 'True\\nTrue\\n'
        case $state in
