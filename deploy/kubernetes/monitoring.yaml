@@ -1,26 +1,35 @@
-# Made by tools/kubernetes_rules.py from deploy/prometheus/*rules*.yml: change those, then `make generated`.
-# For Prometheus' operator; leave this file out of kustomization.yaml where there is none.
+# Made by tools/kubernetes_manifests.py from deploy/helm/trizone: change that or values.yaml, then `make generated`.
+---
+# Source: trizone/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  name: trizone
-  namespace: trizone
+  name: "trizone"
+  namespace: "trizone-db"
+  labels:
+    app.kubernetes.io/instance: trizone
+    app.kubernetes.io/name: trizone
 spec:
   # The jobs are router, storagenode and autoadmin, as the rules and dashboards call them.
   jobLabel: app.kubernetes.io/component
   selector:
     matchLabels:
       app.kubernetes.io/name: trizone
+      app.kubernetes.io/instance: "trizone"
   podMetricsEndpoints:
-    - port: metrics
-      interval: 5s
+    - { port: metrics, interval: 5s }
 ---
+# Source: trizone/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: trizone
-  namespace: trizone
+  name: "trizone"
+  namespace: "trizone-db"
+  labels:
+    app.kubernetes.io/instance: trizone
+    app.kubernetes.io/name: trizone
 spec:
+  # Made by tools/kubernetes_rules.py from deploy/prometheus/*rules*.yml: change those, then `make generated`.
   groups:
     - name: trizone-recorded
       rules:
@@ -54,7 +63,7 @@ spec:
             and on (instance) trizone_router_requests_total offset 5m) / 300
             or rate(trizone_router_requests_total{status=~"5.."}[5m])
             ) * on (instance) group_left (region) instance:trizone:info)
-
+  
         # The name of each process. One that does not answer keeps its last name, or else goes by its address. Two
         # containers may seem to share an address for a moment, and topk keeps that from failing the joins.
         - record: instance:trizone:name
@@ -119,7 +128,7 @@ spec:
           expr: >-
             group by (region) ((trizone_router_calls_retrying > 0 and trizone_router_calls_retrying offset 5s > 0)
             * on (instance) group_left (region) instance:trizone:info) unless on (region) status:trizone_requests:irate
-
+  
     - name: trizone-serving
       rules:
         - alert: TrizonePartitionWithoutLeader
@@ -193,7 +202,7 @@ spec:
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}{{ $value | humanize }} requests a second are refused with {{ $labels.error }}"
             runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonesignaturesrefused'
-
+  
     - name: trizone-replicas
       rules:
         # While auto-admin has no leader, the nodes that Prometheus reaches stand in for the nodes that report.
@@ -348,7 +357,7 @@ spec:
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}Index {{ $labels.index }} of {{ $labels.table }} is {{ $value | humanizeDuration }} behind"
             runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizoneindexlag'
-
+  
     - name: trizone-nodes
       rules:
         # The trend must hold both now and half an hour ago. That rules out a short bulk load and a new Prometheus.
@@ -495,7 +504,7 @@ spec:
           annotations:
             summary: "{{ $value }} processes of {{ $labels.region }} find no two zones that agree on the time, so deletions wait"
             runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonenoagreedtime'
-
+  
     - name: trizone-control
       rules:
         - alert: TrizoneAutoAdminWithoutLeader
@@ -576,7 +585,7 @@ spec:
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}The archive is missing, full, incomplete or not shared: backups or restores can fail"
             runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonearchivefailing'
-
+  
     - name: trizone-encryption
       rules:
         - alert: TrizoneTableLocked
@@ -597,7 +606,7 @@ spec:
           annotations:
             summary: "{{ with $labels.region }}{{ . }}: {{ end }}The key service is unreachable: a storage node that restarts cannot read its tables"
             runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonekeyservicefailing'
-
+  
     - name: trizone-regions
       rules:
         - alert: TrizoneRegionLag
@@ -656,7 +665,7 @@ spec:
           annotations:
             summary: "The journal of {{ $labels.table }} keeps growing in {{ $labels.region }}"
             runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonejournalgrows'
-
+  
     - name: trizone-triggers
       rules:
         - alert: TrizoneTriggerLag

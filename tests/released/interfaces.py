@@ -30,7 +30,10 @@ def differences(expected, found, *path):
         is_kept = expected == found or ("JSON" in path and NULL in (expected, found))
     elif name == "order":
         is_kept = found[: len(expected)] == expected
+    elif name == "required":
+        is_kept = {*found} <= {*expected}
     else:
-        is_kept = {*found} <= {*expected} if name == "required" else {*found} >= {*expected}
+        yield from (f"{where} > {each}: gone" for each in expected if each not in found)
+        return
     if not is_kept:
         yield f"{where}: {expected!r} became {found!r}"

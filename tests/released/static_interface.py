@@ -27,6 +27,17 @@ from tests.support.sources import PACKAGES, python_files
 from trizone.__main__ import parser
 from trizone.scenario.definition import Expectations, shipped
 
+INTENDED = (
+    r"Cluster > \(\) > defaults > strict: False became True",
+    r"settings > router > strict: gone",
+    r"settings > router > export_needs_recovery: False became True",
+    r"settings > router > forward_regions: 'off' became 'refuse'",
+    r"--replace-after > default: 300 became None",  # the data directory's value, or else 300
+    r"pytest options > (--trizone-no-strict|trizone_no_strict): gone",
+    r"deploy > deploy/kubernetes/",
+    r"deploy/compose.regions.yaml > sets > TRIZONE_REGIONS_TOKEN: gone",
+)
+"""Patterns for the differences that CHANGES.md names in its upgrade steps."""
 MADE_BY_TRIZONE = ("Dax", "Triggers", "FaultHandle", "DeployedStack", "SuiteServer")
 """Classes whose constructors are internal."""
 
@@ -212,9 +223,11 @@ def all_differences() -> Iterator[str]:
         **files(ROOT),
     }
     expected = {name: section for name, section in RECORDED.items() if name not in LIVE_SECTIONS}
-    # The chart's rendering has replaced these in another namespace. An installation keeps its own, which still work.
-    expected["deploy"] = {name: each for name, each in expected["deploy"].items() if "/kubernetes/" not in name}
-    return differences(expected, found, LAST_RELEASE)
+    lines = list(differences(expected, found, LAST_RELEASE))
+    yield from (line for line in lines if not any(re.search(pattern, line) for pattern in INTENDED))
+    for pattern in INTENDED:
+        if not any(re.search(pattern, line) for line in lines):
+            yield f"no longer differs: {pattern}"
 
 
 if __name__ == "__main__":

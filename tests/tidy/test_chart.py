@@ -116,8 +116,9 @@ def test_each_pod_gets_working_secrets_and_no_others(tmp_path):
 
 def test_dollar_signs_in_settings_reach_the_process_unchanged():
     text = "a$$b$(POD_NAME)$$(POD_NAME)$c$"
+    shared = {"archive": "none", "s3_access_key_id": text}
     own = {"settings": {"s3_secret_access_key": text, "page_origins": ["https://a$$b", "https://$(POD_NAME)"]}}
-    pods = dict(pods_in(objects_in(helm(OWN_SECRETS | {"settings": {"s3_access_key_id": text}, "routers": own}))))
+    pods = dict(pods_in(objects_in(helm(OWN_SECRETS | {"settings": shared, "routers": own}))))
     router = settings_of("router", pods["router"])
     assert (router.s3_access_key_id, router.s3_secret_access_key, router.name) == (text, text, "db-router-1-0")
     assert list(router.page_origins) == own["settings"]["page_origins"]
@@ -199,7 +200,7 @@ def test_without_tls_no_pod_needs_a_certificate():
         ({"serviceAccount": {"annotations": {"a": "b"}}}, "needs serviceAccount.create"),
         ({"storageNodes": {"perZone": 0}}, "perZone"),
         ({"storageNodes": {"replicas": 2}}, "replicas"),
-        ({"settings": {"data": "/tmp"}}, "The chart decides the setting data"),
+        ({"settings": {"archive": "none", "data": "/tmp"}}, "The chart decides the setting data"),
         ({"backups": {"schedule": "@daily"}}, "needs archive"),
         ({"backups": {"keep": 1001}}, "keep"),
         # Besides the settings, only these texts reach `env` or `args`, where Kubernetes would expand them.

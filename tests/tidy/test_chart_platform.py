@@ -9,7 +9,12 @@ import pytest
 
 from tests.support.charts import CHART, objects_in, of_kind, parent_chart, pod_templates, released_chart, run_helm
 
-NEW = {"image": {"repository": "trizone", "tag": "1"}, "zones": ["a", "b", "c"], "archive": {"existingSecret": "s3"}, "secrets": {"drawOffline": True}}
+NEW = {
+    "image": {"repository": "trizone", "tag": "1"},
+    "zones": ["a", "b", "c"],
+    "archive": {"existingSecret": "s3"},
+    "secrets": {"drawOffline": True},
+}
 GITOPS = NEW | {
     "secrets": {"create": False, "clusterId": "c1"},
     "tls": {"source": "cert-manager", "issuerRef": {"name": "own"}},

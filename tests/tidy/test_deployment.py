@@ -14,7 +14,13 @@ import yaml
 from tests.support.programs import needs, path_of
 from tests.support.sources import ROOT
 from trizone.cluster.configuration import read_settings
-from trizone.cluster.settings import AutoAdminSettings, ReplicatorSettings, RouterSettings, Settings, StorageNodeSettings
+from trizone.cluster.settings import (
+    AutoAdminSettings,
+    ReplicatorSettings,
+    RouterSettings,
+    Settings,
+    StorageNodeSettings,
+)
 
 KUBERNETES = ROOT / "deploy" / "kubernetes"
 MANIFESTS = sorted(path.name for path in KUBERNETES.glob("*.yaml") if path.stem not in ("kustomization", "values"))

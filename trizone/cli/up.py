@@ -89,9 +89,7 @@ def define_run(run: Parser) -> None:
         action="store_true",
         help="run the command's pytest as with --trizone, even if its project has no Trizone",
     )
-    run.add_argument(
-        "--ci", action="store_true", help="fail if no request arrives"
-    )
+    run.add_argument("--ci", action="store_true", help="fail if no request arrives")
     run.add_argument("--keep-credentials", action="store_true", help="let the command use your AWS keys and profiles")
     run.add_argument(
         "--lenient",

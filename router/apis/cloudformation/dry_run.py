@@ -15,7 +15,7 @@ from trizone.router.apis.lambda_.operations import LAMBDA
 from trizone.router.apis.scaling.operations import SCALING
 from trizone.router.core.api import operations_by_name
 from trizone.router.core.context import RequestContext
-from trizone.router.tables.continuous_backups import with_recovery
+from trizone.router.tables.continuous_backups import check_archive, with_recovery
 from trizone.router.tables.strong import check_strong_request
 
 _OPERATIONS: Final = operations_by_name((DYNAMODB, SCALING, LAMBDA))
@@ -42,7 +42,7 @@ def dry_run(context: RequestContext, name: str, request: dict[str, Any], table: 
         case "UpdateTimeToLive" if table is not None:
             return update_time_to_live.changed_table(table, body["TimeToLiveSpecification"], context.clock.wall())
         case "UpdateContinuousBackups" if table is not None:
-            return with_recovery(table, body["PointInTimeRecoverySpecification"], context)
+            return with_recovery(table, check_archive(body["PointInTimeRecoverySpecification"], context))
         case "PutResourcePolicy":
             stored = attachments_of(table, body["ResourceArn"]).resource_policy if table else ""
             check_enforceable(check_policy(body["Policy"]), stored, context)

@@ -7,7 +7,7 @@
 from typing import Any
 
 from trizone.router.core.context import RequestContext
-from trizone.router.tables.continuous_backups import describe_backups, find_backup_source, with_recovery
+from trizone.router.tables.continuous_backups import check_archive, describe_backups, find_backup_source, with_recovery
 from trizone.router.tables.table_changes import change_table
 
 
@@ -15,7 +15,7 @@ async def handle(body: dict[str, Any], context: RequestContext) -> dict[str, Any
     """Store the setting for point-in-time recovery."""
     changed = await change_table(
         lambda: find_backup_source(body["TableName"], context),
-        lambda table: with_recovery(table, body["PointInTimeRecoverySpecification"], context),
+        lambda table: with_recovery(table, check_archive(body["PointInTimeRecoverySpecification"], context)),
         context,
     )
     # Recovery is off, but the table is still being archived. Asking for its window makes the archiver notice that.

@@ -71,7 +71,11 @@ class Process:
 @pytest.fixture
 async def process(tmp_path: Path) -> AsyncIterator[Process]:
     settings = AutoAdminSettings(
-        cluster_id=CLUSTER, archive="none", data=str(tmp_path / "data"), listen=_free_address(), metrics_listen=_free_address()
+        cluster_id=CLUSTER,
+        archive="none",
+        data=str(tmp_path / "data"),
+        listen=_free_address(),
+        metrics_listen=_free_address(),
     )
     made = Process(tmp_path, settings)
     yield made

@@ -490,6 +490,8 @@ def test_a_start_with_a_wrong_archive_setting_keeps_the_window(location, problem
 def test_recovery_that_was_enabled_without_an_archive_begins_when_there_is_one():
     async def story(world):
         await world.restart_admin(None)
+        assert await world.call("UpdateContinuousBackups", **recovery_request(TABLE)) == "ValidationException"
+        world.cluster.storage.archive = world.store  # for the router; auto-admin has started without it
         assert await world.recover() == {"PointInTimeRecoveryStatus": "DISABLED"}
         await world.put("a")
         before = world.clock.wall()

@@ -9,11 +9,11 @@ import pytest
 from tests.support.builders.router import OfflineCatalog, request_context
 from tests.support.fakes.router import CLUSTER, MIDDLE, ONES, ZERO, ManualClock, partition, table
 from tests.support.operations import OPERATIONS
+from tests.support.simulated.objects import MemoryObjectStorage
 from trizone.api.table_names import table_name
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, Topology
 from trizone.cluster.features import SUPPORTED_LEVEL
-from tests.support.simulated.objects import MemoryObjectStorage
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.table import Table, Throughput, decode_table

@@ -1,12 +1,11 @@
 """Settings files."""
 
 import json
+from functools import partial
 from pathlib import Path
 from typing import get_origin, get_type_hints
 
 import pytest
-from functools import partial
-from trizone.cluster.settings import ReplicatorSettings
 
 from trizone.cluster.configuration import parse_settings, read_settings, with_values
 from trizone.cluster.settings import (
@@ -85,7 +84,9 @@ def test_auto_admin_has_one_member_or_three(peers: list[str]) -> None:
 
 
 def test_auto_admins_peers_may_name_all_of_its_members() -> None:
-    settings = AutoAdminSettings(cluster_id="c", data="d", join_token="t" * 16, listen="b:1", peers=("a:1", "b:1", "c:1"))
+    settings = AutoAdminSettings(
+        cluster_id="c", data="d", join_token="t" * 16, listen="b:1", peers=("a:1", "b:1", "c:1")
+    )
     check_settings(settings)
     assert settings.others == ("a:1", "c:1")
 

@@ -490,7 +490,7 @@ class BackupActivity(_message.Message):
     def __init__(self, idle_s: _Optional[_Mapping[int, float]] = ..., problems: _Optional[_Mapping[int, str]] = ..., has_claim: _Optional[bool] = ..., turn_wait_s: _Optional[float] = ..., fractions: _Optional[_Mapping[str, float]] = ...) -> None: ...
 
 class ArchiveReply(_message.Message):
-    __slots__ = ("root", "earliest_ms", "latest_ms", "error_type", "error_message", "not_leader", "leader", "in_doubt", "problem", "timeline", "agreed_time", "activity", "window")
+    __slots__ = ("root", "earliest_ms", "latest_ms", "error_type", "error_message", "not_leader", "leader", "in_doubt", "problem", "timeline", "agreed_time", "activity", "window", "lacks_archive")
     ROOT_FIELD_NUMBER: _ClassVar[int]
     EARLIEST_MS_FIELD_NUMBER: _ClassVar[int]
     LATEST_MS_FIELD_NUMBER: _ClassVar[int]
@@ -504,6 +504,7 @@ class ArchiveReply(_message.Message):
     AGREED_TIME_FIELD_NUMBER: _ClassVar[int]
     ACTIVITY_FIELD_NUMBER: _ClassVar[int]
     WINDOW_FIELD_NUMBER: _ClassVar[int]
+    LACKS_ARCHIVE_FIELD_NUMBER: _ClassVar[int]
     root: str
     earliest_ms: int
     latest_ms: int
@@ -517,7 +518,8 @@ class ArchiveReply(_message.Message):
     agreed_time: float
     activity: BackupActivity
     window: bytes
-    def __init__(self, root: _Optional[str] = ..., earliest_ms: _Optional[int] = ..., latest_ms: _Optional[int] = ..., error_type: _Optional[str] = ..., error_message: _Optional[str] = ..., not_leader: _Optional[bool] = ..., leader: _Optional[str] = ..., in_doubt: _Optional[bool] = ..., problem: _Optional[str] = ..., timeline: _Optional[bytes] = ..., agreed_time: _Optional[float] = ..., activity: _Optional[_Union[BackupActivity, _Mapping]] = ..., window: _Optional[bytes] = ...) -> None: ...
+    lacks_archive: bool
+    def __init__(self, root: _Optional[str] = ..., earliest_ms: _Optional[int] = ..., latest_ms: _Optional[int] = ..., error_type: _Optional[str] = ..., error_message: _Optional[str] = ..., not_leader: _Optional[bool] = ..., leader: _Optional[str] = ..., in_doubt: _Optional[bool] = ..., problem: _Optional[str] = ..., timeline: _Optional[bytes] = ..., agreed_time: _Optional[float] = ..., activity: _Optional[_Union[BackupActivity, _Mapping]] = ..., window: _Optional[bytes] = ..., lacks_archive: _Optional[bool] = ...) -> None: ...
 
 class RowsRequest(_message.Message):
     __slots__ = ("cluster_id", "key", "request")

@@ -63,17 +63,19 @@
   {{- fail "Set only one of archive.existingSecret and archive.existingClaim." }}
 {{- end }}
 {{- $archive := or .Values.archive.existingSecret .Values.archive.existingClaim (.Values.settings).archive }}
-{{- $isNew := .Release.IsInstall }}
-{{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items }}
-  {{- if eq (dig "metadata" "labels" "app.kubernetes.io/instance" "" .) $cluster }}
-    {{- $isNew = and $isNew (not (hasPrefix (printf "data-%s-" $cluster) .metadata.name)) }}
+{{- if and .Release.IsInstall (not (or $archive (.Values.autoAdmins.settings).archive)) }}
+  {{- $hasVolumes := false }}
+  {{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items }}
+    {{- if eq (dig "metadata" "labels" "app.kubernetes.io/instance" "" .) $cluster }}
+      {{- $hasVolumes = or $hasVolumes (hasPrefix (printf "data-%s-" $cluster) .metadata.name) }}
+    {{- end }}
   {{- end }}
-{{- end }}
-{{- if and $isNew (not (or $archive (.Values.autoAdmins.settings).archive)) }}
-  {{- fail (print
-    "A new cluster needs a place for its backups: set archive.existingSecret or archive.existingClaim. "
-    "To go without, set settings.archive=none."
-  ) }}
+  {{- if not $hasVolumes }}
+    {{- fail (print
+      "A new cluster needs a place for its backups: set archive.existingSecret or archive.existingClaim. "
+      "To go without, set settings.archive=none."
+    ) }}
+  {{- end }}
 {{- end }}
 {{- if and .Values.backups.schedule (or (not $archive) (eq (toString (.Values.settings).archive) "none")) }}
   {{- fail "backups.schedule needs archive.existingSecret or archive.existingClaim." }}

@@ -41,7 +41,9 @@ from trizone.router.apis.cloudformation.dry_run import dry_run
 REGIONS = ("us-east-1", "eu-west-1", "eu-north-1")
 CLOCK = ManualClock()
 CATALOG = OfflineCatalog(Topology(feature_level=SUPPORTED_LEVEL), REGIONS)
-CONTEXT = request_context(catalog=CATALOG, clock=CLOCK, settings=router_settings(replicators=("replicator:1",), archive="file:///unused"))
+CONTEXT = request_context(
+    catalog=CATALOG, clock=CLOCK, settings=router_settings(replicators=("replicator:1",), archive="file:///unused")
+)
 SITE = Site(Topology(), REGIONS[0], CONTEXT.account_id, REGIONS, True, partial(dry_run, CONTEXT), "shop", {})
 IN_PLACE, REPLACED = "in place", "replaced"
 SORTED = {

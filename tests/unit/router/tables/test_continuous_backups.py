@@ -3,12 +3,13 @@
 from unittest.mock import AsyncMock
 
 import pytest
-from trizone.dynamo.errors import ApiError
-from trizone.router.apis.dynamodb import update_continuous_backups
-from trizone.router.tables.continuous_backups import describe_backups
-from trizone.router.apis.cloudformation.dry_run import dry_run
+
 from tests.support.builders.router import request_context, router_settings
 from tests.support.fakes.router_tables import Catalog, ask, error, on_demand
+from trizone.dynamo.errors import ApiError
+from trizone.router.apis.cloudformation.dry_run import dry_run
+from trizone.router.apis.dynamodb import update_continuous_backups
+from trizone.router.tables.continuous_backups import describe_backups
 
 
 def request(enabled, **more):

@@ -42,6 +42,8 @@ def test_profiles_keep_their_names_regions_and_endpoints_but_no_key(tmp_path, mo
         assert "private" not in Path(variables[name]).read_text()
 
 
-@pytest.mark.parametrize("config", ["no section", "[default]\nregion = a\nno value\n", "[profile]\n[profile DEFAULT]\n"])
+@pytest.mark.parametrize(
+    "config", ["no section", "[default]\nregion = a\nno value\n", "[profile]\n[profile DEFAULT]\n"]
+)
 def test_a_malformed_file_does_not_stop_a_run(tmp_path, config):
     assert "[profile keys]" in Path(masked(tmp_path, config)["AWS_CONFIG_FILE"]).read_text()
