@@ -28,7 +28,7 @@ from trizone.cluster.settings import RouterSettings
 from trizone.cluster.system.watchdog import watchdog
 from trizone.cluster.timekeeping.agreed_clock import AgreedClock
 from trizone.migration.start_guard import StartGuard
-from trizone.router.account import check_account, keep_account
+from trizone.router.account import AccountKeeper
 from trizone.router.collector import RouterMetrics
 from trizone.router.service import ListenError, Router
 
@@ -69,7 +69,8 @@ async def serve(settings: RouterSettings, stop: asyncio.Event) -> None:
             cpu=CpuMeter(clock, SHORT_WINDOW_S),
         )
         catalog, guard = router.catalog, StartGuard(transport, settings, settings.auto_admins)
-        router.check_cluster = partial(_check_cluster, catalog, guard, settings)
+        account = AccountKeeper(catalog, settings, [key.user for key in known_keys])
+        router.check_cluster = partial(_check_cluster, catalog, guard, account)
         registry.register(RouterMetrics(router))
         registry.register(ClockMetrics(settings.region, router.time_keeper.state))
         if await _unless(stop, router):
@@ -79,8 +80,7 @@ async def serve(settings: RouterSettings, stop: asyncio.Event) -> None:
             _log.info("router serves at %s", router.address, extra={"shared": settings.listen})
             settle_garbage()
             with watchdog(settings.watchdog_seconds):
-                watches = guard.watch(lambda: catalog.topology), keep_account(catalog, settings.account_id)
-                await until_stopped(stop, catalog.refused(), *watches)
+                await until_stopped(stop, catalog.refused(), guard.watch(lambda: catalog.topology), account.run())
     except (ListenError, SecretError) as error:
         raise StartError(str(error)) from error
     finally:
@@ -91,10 +91,10 @@ async def serve(settings: RouterSettings, stop: asyncio.Event) -> None:
         await transport.close()
 
 
-async def _check_cluster(catalog: CatalogClient, guard: StartGuard, settings: RouterSettings) -> None:
+async def _check_cluster(catalog: CatalogClient, guard: StartGuard, account: AccountKeeper) -> None:
     """Raise StartError if the cluster runs a release that is too old, or has another account."""
     await guard.check(catalog.topology)
-    check_account(catalog, settings.account_id)
+    account.check()
 
 
 async def _unless(stop: asyncio.Event, router: Router) -> bool:

@@ -78,8 +78,9 @@ class StackCalls:
         context = self.context
         has_kinesis = bool(context.settings.kinesis_endpoint)
         place = (context.region, context.account_id, context.catalog.regions)
+        checks_policies = context.settings.auth != "off"
         stack = (self._stack_name, tags or {}, self.adoption)
-        return Site(context.catalog.topology, *place, has_kinesis, self._dry_run, *stack)
+        return Site(context.catalog.topology, *place, has_kinesis, self._dry_run, *stack, checks_policies)
 
     async def confirm(self) -> None:
         """Get the newest catalog. In an old one, a table that exists could seem to be gone."""

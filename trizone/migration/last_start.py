@@ -23,6 +23,7 @@ from trizone.cluster.settings import (
     RouterSettings,
     StorageNodeSettings,
 )
+from trizone.toolkit.local.data_directory import ClusterFile
 
 _KINDS: Final = (AutoAdminSettings, StorageNodeSettings, RouterSettings, ReplicatorSettings, CacheSettings)
 _OF_THE_LAUNCHER: Final = frozenset(
@@ -30,7 +31,7 @@ _OF_THE_LAUNCHER: Final = frozenset(
         *("cluster_id", "region", "name", "zone", "data", "data_slots", "ephemeral", "launch_id", "leaders", "faults"),
         *("listen", "own_listen", "metrics_listen", "advertise", "console_url", "router_endpoint"),
         *("auto_admins", "seeds", "peers", "regions", "replicators", "region_endpoints"),
-        *("auth", "encryption_key_file", "fork", "fork_regions"),
+        *("encryption_key_file", "fork", "fork_regions"),
     }
 )
 """The launcher derives these at each start, or cluster.json has them. A fork stays a deliberate choice."""
@@ -46,7 +47,7 @@ _UNCHOSEN: Final[dict[str, Container[Any]]] = {
 """The launcher's own values, the defaults of earlier releases that differ from today's, and what is now refused."""
 
 
-def chosen_settings(folder: Path) -> tuple[Path, dict[str, str]]:
+def chosen_settings(folder: Path, cluster: ClusterFile) -> tuple[Path, dict[str, str]]:
     """Return where the cluster's folder was at its last start, and the chosen settings as `--set` takes them."""
     files = {path.stem: _values_in(path) for path in sorted(folder.glob("config/*.toml"), key=os.path.getmtime)}
     if not (data := files.get("auto-admin", {}).get("data")):
@@ -62,7 +63,7 @@ def chosen_settings(folder: Path) -> tuple[Path, dict[str, str]]:
         for name, written in values.items():
             value = tuple(written) if isinstance(written, list) else written
             is_default = value == defaults.get(name, value) or value in _UNCHOSEN.get(name, ())
-            if not (is_default or name in _OF_THE_LAUNCHER or _is_generated(name, value, folder, former)):
+            if not (is_default or name in _OF_THE_LAUNCHER or _is_generated(name, value, folder, former, cluster)):
                 chosen[name] = _as_text(value)
     for name, value in list(chosen.items()):  # a value that follows from another one must go on following it
         for implied, same in implied_by({name: value}).items():
@@ -80,9 +81,11 @@ def _values_in(path: Path) -> dict[str, Any]:
         return {}
 
 
-def _is_generated(name: str, value: Any, folder: Path, former: Path) -> bool:
-    """Return whether the launcher has derived the value from the folder, or it names a file that is gone."""
+def _is_generated(name: str, value: Any, folder: Path, former: Path, cluster: ClusterFile) -> bool:
+    """Return whether the launcher has derived the value from the folder, or it names a file of users that is gone."""
     match name:
+        case "auth":
+            return bool(value == cluster.auth)
         case "archive":
             return bool(value == (former / "archive").as_uri())
         case "region_archives":
@@ -90,10 +93,12 @@ def _is_generated(name: str, value: Any, folder: Path, former: Path) -> bool:
         case "join_token" | "regions_token":
             files = (place / "join-token" for place in (folder, folder.parent))
             return any(path.is_file() and path.read_text() == value for path in files)
-        case "key_file" if Path(value).parent.name == "trizone":  # the default, in the user's configuration folder
+        case "key_file" if Path(value).match(f"trizone/{cluster.cluster_id}.key"):  # the default
             return True
+        case "key_file" | "credentials_file":  # without these, fewer users get in
+            return not os.path.exists(value)
         case _:
-            return name in PATH_SETTINGS and (Path(value).parent == former / "certs" or not os.path.exists(value))
+            return name in PATH_SETTINGS and Path(value).parent == former / "certs"
 
 
 def _has_turned_forwarding_off(folder: Path, router: dict[str, Any]) -> bool:

@@ -41,7 +41,8 @@ def _permissions(action: str, body: dict[str, Any], arns: Arns) -> Iterator[Acce
     values = {f"{PREFIX}changesetname": names.name_in(body["ChangeSetName"])} if "ChangeSetName" in body else {}
     arn = names.arn(arns.region, arns.account_id, "stack", name, "*")
     access = AccessRequest(action, arn, details=request_tags(body, values))
-    yield access._replace(look_up=partial(_on_stored_stack, access, body))
+    # Only the stored stack shows whether new tags replace others, which takes a permission of its own.
+    yield access._replace(look_up=partial(_on_stored_stack, access, body), is_known="Tags" not in body)
     if body.get("Tags"):
         details = request_tags(body, {f"{PREFIX}createaction": action.removeprefix(PREFIX)})
         tagging = AccessRequest(f"{PREFIX}TagResource", arn, details=details)

@@ -305,6 +305,14 @@ def test_each_deny_stops_the_operation(regions, made, cases):
 
 
 @pytest.mark.parametrize("cases", KINDS)
+def test_each_action_needs_an_allow(regions, made, cases):
+    for case in cases(made):
+        for action in case.all_actions():
+            others = {"Effect": "Allow", "NotAction": action, "Resource": "*"}
+            assert f"allows the {action} action" in regions.refusal([others], case.operation, case.body), case
+
+
+@pytest.mark.parametrize("cases", KINDS)
 def test_a_resources_tag_can_allow_the_operation(regions, made, cases):
     for case in (each for each in cases(made) if each.is_tagged and each.resource != "*"):
         own = case.all_actions()[0]

@@ -316,6 +316,8 @@ def test_a_missing_permission_is_found_before_anything_that_cannot_be_undone(mon
         assert stack.deploy(Orders=table(**STREAM, **TTL), Audit=mapping()) == "UPDATE_ROLLBACK_COMPLETE"
         assert ("dynamodb:UpdateTimeToLive" in stack.reason, stack.mappings()) == (True, before)
         assert stack.deploy(Orders=table(**STREAM), Audit=mapping()) == "UPDATE_COMPLETE"
+        with pytest.raises(ClientError, match="would lack a tag, on which a policy may depend"):
+            stack.deploy(Orders=table(**STREAM, Tags=[{"Key": "a", "Value": UNKNOWN}]), Audit=mapping())
 
 
 def test_a_rollback_keeps_what_was_set_outside_the_stack(stack, cluster, refuse):

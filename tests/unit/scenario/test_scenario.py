@@ -110,7 +110,7 @@ def test_a_run_that_tests_nothing_fails():
     ("text", "problem"),
     [
         ("", "missing required field `seconds`"),
-        ("seconds = ", "line 1"),
+        ("seconds = \n", "line 1"),
         ("seconds = 5\nexpect.nothing_lots = true", "unknown field `nothing_lots`"),
         ("seconds = 5\n[[fault]]\nat = 5", "fault 1: at must be"),
         ("seconds = 5\n[[fault]]\nkind = 'kill'", "fault 1: The fault kill needs a node"),

@@ -15,8 +15,7 @@ is a Lambda event source mapping.
 
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from itertools import chain
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -80,12 +79,6 @@ class Decision(NamedTuple):
     adopts: bool = False
 
 
-def _do_tags_matter(properties: dict[str, Any], site: Site) -> bool:
-    """Return whether a user's policy, or one in these properties, has a condition on a resource's tags."""
-    policies = (text for each in site.topology.users.values() for text in each.user.policies.values())
-    return any(RESOURCE_TAG in text.lower() for text in chain([str(properties)], policies))
-
-
 def decide(
     stack: Stack, template: StackTemplate, logical_id: str, deployed: Deployed, seed: str, site: Site
 ) -> Decision:
@@ -99,7 +92,7 @@ def decide(
     if current is not None and current.type != declared.type:
         raise _type_change_error(logical_id)
     properties = template.properties(logical_id, deployed)
-    template.check_safeguards(logical_id, tags_matter=_do_tags_matter(properties, site))
+    template.check_safeguards(logical_id, tags_matter=site.checks_policies or RESOURCE_TAG in str(properties).lower())
     definition = provider.define(properties, site)
     policies = {"deletion_policy": declared.deletion_policy, "replace_policy": declared.update_replace_policy}
     old = current if current is not None and provider.exists(current, site) else None

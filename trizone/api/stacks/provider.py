@@ -53,6 +53,7 @@ class Site(NamedTuple):
     stack_name: str
     tags: Mapping[str, str]
     adoption: AdoptionScope = AdoptionScope()
+    checks_policies: bool = False
 
     def table(self, name: str, table_id: str) -> Table | None:
         """Return the table with this name and TableId, or None if it is missing or another table has the name."""

@@ -86,8 +86,10 @@ def ports_wanted(cluster: ClusterFile, routers: int) -> dict[str, tuple[str, ...
     return dict.fromkeys(names, ("listen", "metrics"))
 
 
-def leaders_for(cluster: ClusterFile, cores: int) -> Leaders:
+def leaders_for(cluster: ClusterFile, cores: int, chosen: str | None = None) -> Leaders:
     """Return the default leader placement for this number of cores."""
+    if chosen in ("spread", "gathered"):
+        return "spread" if chosen == "spread" else "gathered"
     return "spread" if cores >= CORES_PER_NODE_TO_SPREAD * len(node_names(cluster)) else "gathered"
 
 

@@ -178,7 +178,7 @@ class Launcher:
             wanted["cache"] = ("listen", "metrics")
         chosen = ports.choose(wanted, directory.ports())
         directory.write_ports(chosen)
-        leaders = leaders_for(cluster, len(usable_cores()))
+        leaders = leaders_for(cluster, len(usable_cores()), options.settings.get("leaders"))
         self._access = access_of(
             cluster.auth, cluster.cluster_id, directory.path, options.key_file, options.credentials
         )

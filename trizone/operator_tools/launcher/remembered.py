@@ -23,6 +23,9 @@ from trizone.toolkit.client.users import KEY_VARIABLE
 from trizone.toolkit.local.data_directory import DataDirectory
 
 _ROOT, _ROOT_URL = "{data}", "{data-url}"
+_PLACE: Final = "written in"
+"""The member that has the data directory's own path, which tells a copy from its original."""
+_NOT_FOR_A_COPY: Final = ("archive", "region_archives", "kinesis_endpoint", "lambda_endpoint")
 _IN_CLUSTER_FILE: Final = ("encryption_key_file",)
 """cluster.json remembers these, with the checks that they need."""
 
@@ -33,36 +36,49 @@ def with_remembered(options: UpOptions, root: Path, folder: Path) -> UpOptions:
         _check_unset(name, options)
     if options.ephemeral:
         return options
-    given = _given(options)
-    former = without_retired({name: _expanded(value, root) for name, value in _stored(root, folder).items()})
+    if options.key_file is None and (named := os.environ.get(KEY_VARIABLE)):
+        options = replace(options, key_file=Path(named))
+    given, stored = _given(options), _stored(root, folder)
+    left = _of_original(stored, Path(stored.pop(_PLACE, root)), root)
+    former = without_retired({name: _expanded(value, root) for name, value in stored.items() if name not in left})
     replaced = {*given, *options.unset}
     if options.auth:
         replaced.add("auth")
-    if os.environ.get(KEY_VARIABLE):
-        replaced.add("key_file")
     taken = {name: value for name, value in former.items() if name not in replaced}
     _check_account(former, taken | given, folder)
     key_file = options.key_file or (Path(taken["key_file"]) if taken.get("key_file") else None)
-    return replace(options, settings=taken | dict(options.settings), key_file=key_file, former=former, taken=taken)
+    settings, left = taken | dict(options.settings), [name for name in left if name not in given]
+    return replace(options, settings=settings, key_file=key_file, former=former, taken=taken, left_to_original=left)
 
 
 def keep_former(options: UpOptions, root: Path, directory: DataDirectory) -> None:
     """Save the settings of the last start if only its settings files have them, which this start overwrites."""
     if not options.ephemeral and directory.settings() is None:
-        directory.write_settings(_portable(options.former, root))
+        directory.write_settings(_portable(options.former, root) | {_PLACE: os.path.abspath(root)})
 
 
 def keep_current(options: UpOptions, root: Path, directory: DataDirectory) -> None:
     """Save the settings of a start that has succeeded. Raises OSError."""
-    settings = _portable(_given(options), root)
+    settings = _portable(_given(options), root) | {_PLACE: os.path.abspath(root)}
     if not options.ephemeral and settings != directory.settings():  # a restart has to work on a full disk
         directory.write_settings(settings)
 
 
 def describe_taken(options: UpOptions, folder: Path) -> str:
-    """Return the line that names the settings which came from the folder, or "" if there are none."""
+    """Return the lines that name the settings which came from the folder, or "" if there are none."""
     shown = [name if _is_secret(name, value) else f"{name}={value}" for name, value in sorted(options.taken.items())]
-    return f"{folder} remembers {', '.join(shown)}. --unset NAME removes a setting." if shown else ""
+    lines = [f"{folder} remembers {', '.join(shown)}. --unset NAME removes a setting."] if shown else []
+    if left := options.left_to_original:
+        lines.append(f"{folder} is a copy, so it does not use its original's {', '.join(left)}, unless you --set that.")
+    return "\n".join(lines)
+
+
+def _of_original(stored: Mapping[str, str], former_root: Path, root: Path) -> list[str]:
+    """Return the settings that lead to shared places outside, if the directory's original is still at its place."""
+    has_original = any(former_root.glob("cluster.json")) or any(former_root.glob("*/cluster.json"))
+    if not has_original or former_root.samefile(root):
+        return []
+    return [name for name in _NOT_FOR_A_COPY if stored.get(name) and _ROOT_URL not in stored[name]]
 
 
 def _is_secret(name: str, text: str) -> bool:
@@ -87,10 +103,12 @@ def _stored(root: Path, folder: Path) -> dict[str, str]:
     )
     if not folders or (root == folder and folders != [folder]):
         return {}
-    if (stored := DataDirectory(folders[0]).settings()) is not None:
-        return stored
-    former_folder, chosen = chosen_settings(folders[0])
-    return _portable(chosen, former_folder if root == folder else former_folder.parent)
+    directory = DataDirectory(folders[0])
+    if (stored := directory.settings()) is not None or (cluster := directory.cluster()) is None:
+        return stored or {}
+    former_folder, chosen = chosen_settings(directory.path, cluster)
+    former_root = former_folder if root == folder else former_folder.parent
+    return _portable(chosen, former_root) | {_PLACE: str(former_root)}
 
 
 def _portable(settings: Mapping[str, str], root: Path) -> dict[str, str]:

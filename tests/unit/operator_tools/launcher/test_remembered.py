@@ -3,6 +3,7 @@
 import re
 import shutil
 import stat
+import tomllib
 from types import SimpleNamespace
 
 import pytest
@@ -50,6 +51,42 @@ def test_a_copy_does_not_use_an_archive_inside_its_original(tmp_path, is_older):
         (data / "settings.json").unlink()
     shutil.copytree(data, copy := tmp_path / "copy")
     assert start(copy).settings == {"archive": (copy / "backups").as_uri()}
+
+
+@pytest.mark.parametrize("is_older", [False, True])
+def test_a_copy_forgets_shared_places_and_a_moved_directory_keeps_them(tmp_path, is_older):
+    shared = {"archive": "file:///mnt/backups", "lambda_endpoint": "http://127.0.0.1:3001"}
+    start(data := tmp_path / "data", log_level="debug", **shared)
+    if is_older:
+        (data / "settings.json").unlink()
+    shutil.copytree(data, copy := tmp_path / "copy")
+    assert "does not use its original's archive, lambda_endpoint" in describe_taken(start(copy), copy)
+    assert start(data.rename(tmp_path / "moved")).settings == {"log_level": "debug", **shared}
+    assert start(copy).settings == {"log_level": "debug"}
+
+
+def test_the_key_file_of_the_environment_is_remembered(tmp_path, monkeypatch):
+    monkeypatch.setenv("TRIZONE_KEY_FILE", str(tmp_path / "key"))
+    start(tmp_path / "data")
+    monkeypatch.delenv("TRIZONE_KEY_FILE")
+    assert start(tmp_path / "data").key_file == tmp_path / "key"
+
+
+def test_an_older_directory_keeps_its_protection(tmp_path):
+    (key := tmp_path / "trizone/access-keys.key").parent.mkdir()
+    key.touch()
+    files = {"key_file": str(key), "https_certificate": "/unmounted/a.pem", "https_key": "/unmounted/a-key.pem"}
+    start(data := tmp_path / "data", auth="enforce", **files)
+    (data / "settings.json").unlink()
+    assert with_remembered(UpOptions(data), data, data).settings == {"auth": "enforce", **files}
+
+
+@pytest.mark.parametrize(("leaders", "is_delayed"), [("spread", False), ("gathered", True)])
+def test_remembered_leaders_decide_the_delay_of_the_second_follower(tmp_path, leaders, is_delayed):
+    start(tmp_path, leaders=leaders)
+    start(tmp_path)
+    node = tomllib.loads((tmp_path / "config/us-east-1a-1.toml").read_text())
+    assert bool(node.get("second_follower_delay")) == is_delayed
 
 
 def test_an_older_directory_gives_only_the_values_that_were_chosen(tmp_path):
