@@ -259,6 +259,7 @@ class Cluster:
         adopt_tables: bool = False,
         sam_env: str | None = None,
         seed: bool = False,
+        append: bool = False,
     ) -> DeployedStack:
         """Create or update a stack in `region`, as `trizone stack deploy` does.
 
@@ -272,6 +273,7 @@ class Cluster:
             adopt_tables: Whether existing tables with the template's names become the stack's.
             sam_env: The environment of samconfig.toml whose stack name, parameters and tags apply.
             seed: Whether to load the seeds that serverless.yml names for the plugin serverless-dynamodb.
+            append: Whether the seeds may be written to tables that have items, replacing equal keys.
 
         Raises:
             ValueError: The deployment failed, would delete items without `delete_items`, or would replace another
@@ -292,7 +294,7 @@ class Cluster:
                     stack = client.apply(plan, delete_items=delete_items)
             except RefusedError as error:
                 raise ValueError(str(error)) from None
-        self._load_seed(plan.seeds or None)
+        self._load_seed(plan.seeds or None, append=append)
         return stack
 
     def advance_clock(self, seconds: float) -> float:
@@ -323,14 +325,14 @@ class Cluster:
 
             self._reporting.enter_context(forwarding([self._router_client(each) for each in self.regions], address))
 
-    def _load_seed(self, seed: Path | SeedFiles | None) -> None:
+    def _load_seed(self, seed: Path | SeedFiles | None, *, append: bool = False) -> None:
         if seed is None:
             return
         from trizone.data_tools.loading.seeding import load_seed
 
         with contextlib.closing(self._router_client()) as client:
             try:
-                load_seed(client, seed, print_progress_to_stderr)
+                load_seed(client, seed, print_progress_to_stderr, append=append)
             except CommandError as error:
                 raise ValueError(str(error)) from None
 

@@ -58,7 +58,7 @@ def backfilled(cluster: RealCluster, folder: Path, program: list[str]) -> tuple[
     table, checkpoint, done = priced_table(client, ITEMS), folder / "checkpoint.json", threading.Event()
     prices = {each: each + 1 for each in range(ITEMS)}
     (folder / "cents.py").write_text(CENTS)
-    command = [*program, "table", "backfill", table, "--transform", f"{folder}/cents.py:convert"]
+    command = [*program, "table", "backfill", table, "--transform", f"{folder}/cents.py:convert", "--overwrite"]
     command += ["--checkpoint", str(checkpoint), "--data", str(cluster.data)]
 
     def scanned() -> int:

@@ -25,7 +25,18 @@ def test_a_function_and_a_template(url, tmp_path, monkeypatch):
     client = boto3.client("dynamodb", "eu-west-1", endpoint_url=url, aws_access_key_id="a", aws_secret_access_key="a")
     table = priced_table(client, 300)
     (tmp_path / "cents.py").write_text(CENTS)
-    command = ("table", "backfill", table, "--endpoint", url, "--region", "eu-west-1", "--write-units", "500")
+    command = (
+        "table",
+        "backfill",
+        table,
+        "--overwrite",
+        "--endpoint",
+        url,
+        "--region",
+        "eu-west-1",
+        "--write-units",
+        "500",
+    )
     function = ("--transform", f"{tmp_path}/cents.py:convert")
     for options, text in (
         ((*function, "--dry-run"), "Read all 300 items: 300 to change"),

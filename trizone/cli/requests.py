@@ -46,15 +46,17 @@ def _request_id(text: str) -> str:
     return text.strip()
 
 
-def _run(arguments: argparse.Namespace) -> None:
+def _run(arguments: argparse.Namespace) -> int:
     if arguments.id or arguments.slow or arguments.recent:
-        _show_kept(arguments)
-    else:
-        _watch(arguments)
+        return _show_kept(arguments)
+    return _watch(arguments)
 
 
-def _show_kept(arguments: argparse.Namespace) -> None:
-    """Print the kept requests of all routers. Raises ClientError, and CommandError if none has the wanted id."""
+def _show_kept(arguments: argparse.Namespace) -> int:
+    """Print the kept requests of all routers, and return 1 if some may be missing.
+
+    Raises ClientError, and CommandError if no router has the wanted id.
+    """
     from trizone.toolkit.client.kept_records import kept_requests  # late, so that --help is quick
 
     query = KeptQuery(arguments.id or "", arguments.table or "", arguments.slow, arguments.errors)
@@ -79,6 +81,7 @@ def _show_kept(arguments: argparse.Namespace) -> None:
         summary = [f"time: {record.timing}", *map(str, record.nodes[:NODES_LISTED])]
         _print_indented([f"request {record.request_id}"])
         _print_indented(record.details() if arguments.verbose or arguments.id else summary)
+    return 1 if problems and not arguments.id else 0
 
 
 def _print_indented(lines: list[str]) -> None:

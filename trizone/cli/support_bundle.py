@@ -42,7 +42,7 @@ def _output(text: str) -> Path:
     return folder_path(text)
 
 
-def _write(arguments: argparse.Namespace) -> None:
+def _write(arguments: argparse.Namespace) -> int:
     from trizone.operator_tools.support_bundle.engine import BundleOptions, write_support_bundle
 
     options = BundleOptions(arguments.output or Path(), arguments.timeout)
@@ -55,3 +55,4 @@ def _write(arguments: argparse.Namespace) -> None:
     if not answered:
         raise CommandError(f"Wrote {bundle.path}, but no process gave its settings or metrics.", code=1)
     print(printable(f"Wrote {bundle.path}; {answered} of {len(bundle.processes)} processes answered."))
+    return 0 if all(each.is_expected for each in bundle.missing) else 1

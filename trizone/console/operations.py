@@ -21,7 +21,6 @@ from trizone.console.model.item_actions import scan_keys
 from trizone.console.model.paging import all_items
 from trizone.console.session import ConsoleSession
 from trizone.dynamo.definition.spec import TableSpec
-from trizone.errors import CommandError
 from trizone.operator_tools.backup.backup import create_backup, delete_backup
 from trizone.toolkit.client.router_client import RouterClient
 
@@ -38,9 +37,7 @@ async def perform(session: ConsoleSession, action: Action) -> None:
             case ApiAction():
                 await asyncio.to_thread(session.send, action)
             case CommandAction(_, CreateClusterBackup(name)):
-                created = await create_backup(await asyncio.to_thread(operator_client, session), name)
-                if created.warning:
-                    raise CommandError(f"The tables are backed up as {created.name}, but {created.warning}")
+                await create_backup(await asyncio.to_thread(operator_client, session), name)
             case CommandAction(_, DeleteClusterBackup(name, written)):
                 await delete_backup(await asyncio.to_thread(operator_client, session), name, written)
             case CommandAction(_, Fault() as fault):

@@ -49,6 +49,9 @@ def csv_rows(lines: Iterator[str], options: ReadOptions, findings: Findings) -> 
         if delimiter in header and header.count(delimiter) == header.count(delimiter + " "):
             padded = True
         lines = islice(lines, skipped, None)
+    elif options.lenient:
+        start, lines = peek_lines(lines, HEADER_LINES_MAX)
+        delimiter = _delimiter_below_header(start, options)
     padding = re.compile(rf'("(?:[^"]++|"")*+")(?: +(?={re.escape(delimiter)}|\r|$))?') if options.trim else None
     return sheet_rows(_records(_Lines(lines, skipped, padding), delimiter, padded, options), options, findings)
 
@@ -73,7 +76,20 @@ def _find_header(lines: list[str], options: ReadOptions) -> tuple[int, str]:
                 fitting = [each for each in delimiters if has_keys(cells[each], options.keys, exactly=exactly)]
                 if fitting and (exactly or delimiters != _PROSE_DELIMITERS):
                     return at, max(fitting, key=lambda each: len(cells[each]))
-    raise FileError(no_header_message(options.keys, lines[filled[0]].strip()))
+    advice = "if the file has no header, name its columns with --header"
+    raise FileError(f"{no_header_message(options.keys, lines[filled[0]].strip())}; {advice}")
+
+
+def _delimiter_below_header(lines: list[str], options: ReadOptions) -> str:
+    """Return the delimiter that gives the first row as many cells as `options.header` has. Raises FileError."""
+    if not has_keys(options.header, options.keys, exactly=False):
+        raise FileError(f"--header does not name the key columns ({', '.join(options.keys)})")
+    unquoted = re.sub('"[^"]*"', "x", "".join(line for line in lines if line.strip()))
+    first_row = re.split("[\r\n]", unquoted, maxsplit=1)[0]
+    for delimiter in options.delimiter or _USUAL_DELIMITERS:
+        if first_row.count(delimiter) + 1 == len(options.header):
+            return delimiter
+    return options.delimiter or ","
 
 
 class _Lines:

@@ -22,6 +22,7 @@ from trizone.formats.rows import (
     TooManyValuesError,
     error_row,
     is_change,
+    names_in,
 )
 from trizone.formats.sdk_values import (
     LEFT_OUT,
@@ -34,6 +35,8 @@ from trizone.formats.sdk_values import (
 
 TAGGED_DIALECT: Final = "tagged-json"
 """The --format in which plain items have sets and binary values, as {"$SS": …} and {"$B": …}."""
+BUFFERS_DIALECT: Final = "buffers"
+"""The reading of serverless-dynamodb-local's seeds, in which only a top-level Buffer is a binary value."""
 NOT_AN_OBJECT: Final = "Expected an object with the attributes of an item"
 exact: Final = json.JSONDecoder(parse_float=ExactNumber, parse_int=ExactNumber, parse_constant=ExactNumber).decode
 """Decodes JSON more slowly than `decoded`, but keeps every digit."""
@@ -95,7 +98,9 @@ class JsonItems:
             return FileRow(line, error=str(error))
         except RecursionError:
             return FileRow(line, error=NESTED_TOO_DEEPLY)
-        return FileRow(line, item, deleted=member == "Keys")
+        return FileRow(
+            line, item, deleted=member == "Keys", key_names=names_in(value["Keys"]) if is_change(value) else ()
+        )
 
     def item(self, line: int, value: Any, like: Any = None) -> Any:
         """Convert an object that `exact` decoded to DynamoDB JSON. Raises ValueError and RecursionError.
@@ -117,6 +122,9 @@ class JsonItems:
                     self.findings.note("mixed", line, f"{name!r} looks like DynamoDB JSON, {advice}")
             elif self.options.dialect == TAGGED_DIALECT:
                 item[name] = tagged
+            elif self.options.dialect == BUFFERS_DIALECT:
+                if "B" in tagged and each.get("type") == "Buffer":
+                    item[name] = tagged
             else:
                 advice = f"which is stored as a map; to store a set or a binary value, add --format {TAGGED_DIALECT}"
                 self.findings.note(
@@ -139,7 +147,8 @@ class JsonItems:
         try:
             parse_exact(text)
         except ValueError as error:
-            self.findings.note("twice", line, f"{error}, and the last counts; give each item an object of its own")
+            advice = "give each item an object of its own"
+            self.findings.note_loss("twice", line, f"{error}, and the last counts; {advice}")
 
     def _is_standard(self, line: int, item: dict[str, Any]) -> bool:
         """Return whether DynamoDB would accept the item, and warn of members that it would ignore."""
@@ -151,7 +160,7 @@ class JsonItems:
             return True
         for value in mixed_values(item.values()):
             advice = "keeps only the one that is a type; to store a map, put it in M and give each member a type"
-            self.findings.note("members", line, f"A value with the members {str(list(value))[:100]} {advice}")
+            self.findings.note_loss("members", line, f"A value with the members {str(list(value))[:100]} {advice}")
         return True
 
     def _standard(self, line: int, item: dict[str, Any]) -> dict[str, Any]:

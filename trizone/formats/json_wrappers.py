@@ -55,6 +55,7 @@ _RESPONSE: Final = {
 _REQUEST: Final = {"returnconsumedcapacity", "returnitemcollectionmetrics", "clientrequesttoken"}
 _SCAN: Final = {"Items", "Count", "ScannedCount", "ConsumedCapacity", "LastEvaluatedKey", "NextToken"}
 """Alone in a file, an object of these members is a response even if one of them has the name of the key."""
+_ARN_LENGTH_MAX: Final = 1_100
 _EMPTY: Final = re.compile(r'null|""|\{\s*\}|\[\s*\]')
 _OBJECTS: Final = re.compile(r"\[\s*\{")
 _WRITES: Final = re.compile(r'\[\s*\{\s*"(put|delete)_?request"', re.IGNORECASE)
@@ -186,9 +187,9 @@ def _response(walk: JsonWalker, outline: Outline) -> FileRows:
             if name in _CURSORS:
                 cursor = given
             elif name == "tablename" and name not in outline:  # a large object's outline has only its first members
-                findings.note(name, line, f"{given} is ignored after so many items; put {given} first, or add --name")
+                findings.late_table = table_name_of(string_at(text.ahead(_ARN_LENGTH_MAX).lstrip()))
             elif name == "unprocessedkeys":
-                findings.note(name, line, f"The response has {given}, so it lacks some of the requested items")
+                findings.note_loss(name, line, f"The response has {given}, so it lacks some of the requested items")
             elif name not in _RESPONSE:
                 problem = "A statement failed" if name == "error" else f"A response has no member {given[:200]!r}"
                 yield FileRow(line, error=f"{problem}: {' '.join(text.ahead(100).split())}")

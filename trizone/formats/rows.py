@@ -4,7 +4,8 @@ A record is one entry of a file, such as a line of JSON. A reader turns it into 
 """
 
 from collections.abc import Callable, Iterator
-from typing import Any, Final, Literal
+from pathlib import Path
+from typing import Any, Final, Literal, NamedTuple
 
 import msgspec
 
@@ -61,6 +62,17 @@ class ReadOptions(msgspec.Struct, frozen=True, kw_only=True):
         return VALUES_MAX * (2 if self.lenient else 1)
 
 
+class SeedFile(NamedTuple):
+    """A file of a seed, with the table that it fills, if a project names that.
+
+    With `has_buffers`, its top-level Buffers are binary values, as serverless-dynamodb-local reads its `sources`.
+    """
+
+    table: str
+    path: Path
+    has_buffers: bool = False
+
+
 class FileRow(msgspec.Struct, omit_defaults=True):
     """An `item` that is not validated yet, or an `error`. `line` is its first line; in Ion, the value's number."""
 
@@ -71,8 +83,8 @@ class FileRow(msgspec.Struct, omit_defaults=True):
     """The error is one of syntax."""
     deleted: bool = False
     """`item` is the key of an item to delete."""
-    replaces: bool = False
-    """It is a change, so the file may have an earlier row with its key."""
+    key_names: tuple[str, ...] = ()
+    """For a change from a stream or an incremental export, the key attributes of its table."""
     time: str = ""
     """The time of a stream record, in a form that sorts as text."""
     table: str = ""
@@ -88,6 +100,8 @@ class Findings(msgspec.Struct):
 
     notes: dict[str, tuple[int, str]] = {}
     """Warnings with their lines, by kind. Line 0 stands for the whole file."""
+    losses: set[str] = set()
+    """The kinds of the notes which say that something is missing from the rows."""
     definitions: dict[str, dict[str, Any]] = {}
     """CreateTable's input or a table's description, by the table's name."""
     cursor: str | None = None
@@ -95,12 +109,17 @@ class Findings(msgspec.Struct):
 
     It is "" if that response is the final page, and None if the file has no such response.
     """
-    has_writes: bool = False
-    """The file has requests or stream records."""
+    late_table: str = ""
+    """The table that a response names only after so many items that their rows do not have it."""
 
     def note(self, kind: str, line: int, text: str) -> None:
         """Keep the first warning of each kind."""
         self.notes.setdefault(kind, (line, text))
+
+    def note_loss(self, kind: str, line: int, text: str) -> None:
+        """Keep a warning that makes the import incomplete."""
+        self.note(kind, line, text)
+        self.losses.add(kind)
 
 
 type Rows = Iterator[FileRow | None]
@@ -122,10 +141,16 @@ def row_of(
         if len(record) == 1 and "Item" in record:
             return FileRow(line, convert(record["Item"]))
         if options.lenient and is_change(record):
-            return FileRow(line, convert(record.get("NewImage", record["Keys"])), deleted="NewImage" not in record)
+            item = convert(record.get("NewImage", record["Keys"]))
+            return FileRow(line, item, deleted="NewImage" not in record, key_names=names_in(record["Keys"]))
     return FileRow(line, error="Expected an object with the single member 'Item'", malformed=True)
 
 
 def is_change(record: dict[str, Any]) -> bool:
     """Return whether this is a record of an incremental export."""
     return "Keys" in record and record.keys() - {"NewImage", "OldImage"} == {"Keys", "Metadata"}
+
+
+def names_in(key: object) -> tuple[str, ...]:
+    """Return the names of a key's attributes, or none if it is malformed."""
+    return tuple(key) if isinstance(key, dict) else ()

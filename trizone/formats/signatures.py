@@ -19,6 +19,9 @@ class FileSignature(NamedTuple):
 
 _AS_JSON: Final = "repeat the command with --output json"
 _MEMBER: Final = rb"(Items?|Count|ScannedCount|ConsumedCapacity|LastEvaluatedKey|NextToken|Responses|Table)"
+CLI_YAML: Final = FileSignature(
+    rb"\s*(---\s*)?(- )?%b:\s" % _MEMBER, cause=f"YAML, as the AWS CLI writes it; {_AS_JSON}"
+)
 SIGNATURES: Final = (
     FileSignature(
         rb"SQLite format 3\0",
@@ -40,7 +43,7 @@ SIGNATURES: Final = (
         rb"(?:(?:---|#)[^\n]*+\n|\s)*+(AWSTemplateFormatVersion|Transform|Resources|service):",
         cause="a CloudFormation, SAM or Serverless template, which has no items; create its tables with your own tool",
     ),
-    FileSignature(rb"\s*(---\s*)?(- )?%b:\s" % _MEMBER, cause=f"YAML, as the AWS CLI writes it; {_AS_JSON}"),
+    CLI_YAML,
     FileSignature(rb"\s*-{10,}\s*\|\s+\w+\s+\|", cause=f"a table of the AWS CLI; {_AS_JSON}"),
     FileSignature(
         rb"(None\t)?\d+\t\d+(\tNone)?\s*\n[A-Z]",

@@ -11,7 +11,7 @@ from base64 import b64decode
 from typing import Any, Final
 
 from trizone.formats.json_items import JsonItems
-from trizone.formats.rows import FileRow
+from trizone.formats.rows import FileRow, names_in
 
 ACTIONS: Final = {
     "put": "PutItem",
@@ -74,7 +74,6 @@ def action_row(items: JsonItems, line: int, value: object) -> FileRow:
 def request_row(items: JsonItems, line: int, value: object, operation: str = "") -> FileRow:
     """Return the row for the input of PutItem, UpdateItem or DeleteItem. Without `operation`, its members decide."""
     members = members_of(value)
-    items.findings.has_writes = True
     if unknown := members.keys() - MEMBERS:
         raise ValueError(f"The request has the unknown member {min(unknown)!r}; attributes belong in Item or Key")
     clauses = {name: members[each] for each, name in CLAUSES.items() if members.get(each)}
@@ -105,7 +104,6 @@ def request_row(items: JsonItems, line: int, value: object, operation: str = "")
 def stream_row(items: JsonItems, line: int, value: object) -> FileRow:
     """Return the row for a record of GetRecords, of a Lambda event or of Kinesis Data Streams."""
     record = members_of(value)
-    items.findings.has_writes = True
     if "dynamodb" not in record:
         raise ValueError("The record is not from a DynamoDB stream; if it is from Kinesis, decode its data first")
     change = members_of(record["dynamodb"])
@@ -118,7 +116,7 @@ def stream_row(items: JsonItems, line: int, value: object) -> FileRow:
     whole, dot, fraction = str(change.get("approximatecreationdatetime") or "").partition(".")
     time = whole.zfill(32) + dot + fraction if whole else ""  # padded, so that it sorts as text
     table = table_name_of(str(record.get("tablename") or record.get("eventsourcearn") or ""))
-    return FileRow(line, item, deleted=deleted, replaces=True, time=time, table=table)
+    return FileRow(line, item, deleted=deleted, key_names=names_in(change.get("keys")), time=time, table=table)
 
 
 def _decoded_once(value: Any) -> Any:

@@ -129,6 +129,7 @@ async def describe_change_set(request: StackRequest) -> Body:
         "Changes": [{"Type": "Resource", "ResourceChange": _change(each)} for each in plan.changes],
         "Skipped": _skipped(plan.skipped),
         "Warnings": plan.warnings,
+        "Lacking": plan.lacking,
         "Loss": plan.loss,
         "AtRisk": plan.at_risk,
     }

@@ -53,8 +53,8 @@ def test_the_commands_say_what_is_there_and_what_is_kept(tmp_path, capsys):
             shown = site.command("cluster", *words.split(), code=1)
             assert re.fullmatch(r"The archive \S+ cannot be used: it lacks .* backups cannot be read\. .*\n", shown)
         with patch.object(AdminConnection, "topology", side_effect=unavailable("No auto-admin answers")):
-            shown = site.command("cluster", "backup", "--list")
-        assert re.fullmatch(r"warning: \S+ shows nothing of this cluster, .*\n", shown)
+            shown = site.command("cluster", "backup", "--list", code=1)
+        assert re.fullmatch(r"\S+ shows nothing of this cluster, .*\n", shown)
     weekly = moved / weekly.relative_to(site.archive)
     weekly.unlink()
     site.archive = moved

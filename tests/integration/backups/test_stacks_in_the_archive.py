@@ -48,13 +48,14 @@ def test_tables_are_backed_up_although_the_stacks_cannot_be_read_or_encrypted(si
         failures = [PartitionSplitError()]
         assert "1 stack" in site.command("cluster", "backup", "split")
         failures = 100 * [PartitionSplitError()]
-        assert "no stacks, because they cannot be read" in site.command("cluster", "backup", "unavailable")
+        assert "no stacks, because they cannot be read" in site.command("cluster", "backup", "unavailable", code=1)
         failures = []
         with monkeypatch.context() as patched:  # the operator may not read the servers' key file
             patched.setattr("trizone.cluster.archive.keys.key_service_of", lambda *_: None)
-            assert "no stacks, because this command cannot encrypt" in site.command("cluster", "backup", "keyless")
+            output = site.command("cluster", "backup", "keyless", code=1)
+            assert "no stacks, because this command cannot encrypt" in output
         client.delete_table(TableName="orders")
-        assert "the stacks could not be copied into keyless" in site.command("cluster", "restore", "keyless")
+        assert "not copied into keyless" in site.command("cluster", "restore", "keyless", code=1)
         assert contents(client, "orders") == {"a": 1}
 
 

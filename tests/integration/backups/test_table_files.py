@@ -5,6 +5,7 @@ import errno
 import gzip
 import io
 import json
+import shutil
 import subprocess
 import sys
 import uuid
@@ -99,7 +100,6 @@ def test_good_rows_of_mixed_files_stay_and_bad_ones_are_reported(client, table, 
     assert code == 1
     places = [line.split(": ")[0].rpartition("/")[2] for line in output.splitlines() if line.startswith("/")]
     assert places == ["a.json:3", "c.CSV:5", "c.CSV:6"]
-    assert "The table has 4 items" in output
     assert "\x1b" not in output
     assert items(client, name)[3:] == [{"pk": {"N": "4"}, "note": {"S": "x\r\ny"}, "price": {"N": "1.5"}}]
 
@@ -140,7 +140,7 @@ def test_files_that_the_manifest_lacks_replace_no_exported_row(client, table, tm
     assert (code, output.count("the manifest does not list it"), items(client, name)) == (0, 4, before)
     file.with_name("zzcustomerordersfromlastquarter more.json").write_text(rows(1, 8))
     code, output = table("import", tmp_path, "--name", name, "--append")
-    assert (code, "more.json: not part of the export" in output) == (0, True)
+    assert (code, "more.json: not part of the export" in output, "lacks 1 row" in output) == (1, True, True)
     assert items(client, name) == [*before, json.loads(rows(8))["Item"]]
 
 
@@ -170,11 +170,17 @@ def test_incremental_exports_are_applied_after_the_newest_full_one(client, table
     described = client.describe_table(TableName=new_table(client))
     (tmp_path / "described.json").write_text(json.dumps(described, default=str), "utf-16")
     code, output = table("import", tmp_path, "--schema", tmp_path / "described.json", "--name", name)
-    assert (code, output.count("no export has the changes")) == (0, 1)
+    assert (code, output.count("no export has the changes")) == (1, 1)
     assert [item["pk"]["N"] for item in items(client, name)] == ["1", "4"]
     write(9.5, 11)
     code, output = table("import", tmp_path, "--name", name, "--append")
     assert (code, output.count("may keep an outdated state")) == (1, 1)
+    for folder in sorted(tmp_path.glob("AWSDynamoDB/*/manifest-summary.json")):
+        if json.loads(folder.read_text()).get("exportToTime", "")[17:19] != "08":
+            shutil.rmtree(folder.parent)
+    code, output = table("import", tmp_path, "--key", "pk", "--name", f"{name}-new")
+    assert (code, "no full export" in output) == (1, True)
+    assert table("import", tmp_path, "--name", name, "--append")[0] == 0
 
 
 @pytest.mark.extended

@@ -60,6 +60,15 @@ def definition(name):
     return {"TableName": name, "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}], "AttributeDefinitions": types}
 
 
+def test_a_table_name_that_comes_too_late_fails_the_import(load, tmp_path, names, monkeypatch):
+    monkeypatch.setattr("trizone.formats.json_text.RECORD_BYTES_MAX", 1 << 16)
+    items = [item(str(each)) | {"pad": {"S": "x" * 1_000}} for each in range(200)]
+    file = saved(tmp_path / f"{names[0]}.json", {"Items": items, "TableName": names[1]})
+    code, output = load(file, "--key", "id")
+    assert (code, f"its items are not in {names[1]}" in output) == (1, True)
+    assert load(file, "--key", "id", "--name", names[1])[0] == 0
+
+
 def test_a_workbench_model_gives_its_tables_indexes_and_items(client, load, tmp_path, names):
     def keys(name):
         return {"KeyAttributes": {"PartitionKey": {"AttributeName": name, "AttributeType": "S"}}}
@@ -115,7 +124,7 @@ def test_a_dump_of_several_tables(client, load, tmp_path, names, packing):
     saved(dump / names[0] / "data/0002.json", {"Items": [item("z")]})
     path = shutil.make_archive(str(dump), packing, tmp_path, "dump") if packing else dump
     code, output = load(path)
-    assert (code, output.count("later pages are missing"), f"{path}/" in output) == (0, 1, True)
+    assert (code, output.count("later pages are missing"), f"{path}/" in output) == (1, 1, True)
     assert [scan(client, name) for name in names] == [[item(names[0]), item("z")], [item(names[1])]]
 
 
@@ -209,17 +218,70 @@ def test_changes_follow_the_numbers_of_their_files_and_are_checked_by_time(clien
 
     saved(tmp_path / "batch2.json", record("INSERT", 900))
     saved(tmp_path / "batch10.json", record("REMOVE", 2000))
-    code, output = load(tmp_path, "--key", "id")
-    assert (code, "older" in output, scan(client, names[0])) == (0, False, [])
+    assert (load(tmp_path, "--key", "id")[0], scan(client, names[0])) == (0, [])
     saved(tmp_path / "batch11.json", record("INSERT", 1000))
-    assert "batch11.json:1: The record is older" in load(tmp_path, "--key", "id")[1]
+    assert (load(tmp_path, "--key", "id")[0], scan(client, names[0])) == (0, [])
+    code, _ = load(tmp_path / "batch2.json", "--key", "id", "--name", names[1])
+    assert (code, scan(client, names[1])) == (0, [item("a")])
 
 
-def test_lines_of_incremental_exports_keep_the_text_order_of_their_files(client, load, tmp_path, names):
-    saved(tmp_path / "2.json", item("a"))
-    saved(tmp_path / "10.json", {"Keys": item("a"), "Metadata": {}})
-    assert "leading zeros" in load(tmp_path, "--name", names[0], "--key", "id")[1]
-    assert scan(client, names[0]) == [item("a")]
+def test_lines_of_incremental_exports_replace_items_only_under_their_own_key(client, load, tmp_path, names):
+    old, new = item("a") | {"v": {"S": "old"}}, item("a") | {"v": {"S": "new"}}
+    saved(tmp_path / "2.json", old)
+    saved(tmp_path / "10.json", {"Keys": item("a"), "Metadata": {}, "NewImage": new})
+    assert (load(tmp_path, "--name", names[0], "--key", "id")[0], scan(client, names[0])) == (0, [new])
+    code, output = load(tmp_path, "--name", names[1], "--key", "v")
+    assert (code, "The change is for the key id" in output) == (1, True)
+
+
+def test_different_rows_with_one_key_are_named_and_identical_ones_are_not(client, load, tmp_path, names):
+    (path := tmp_path / "lines.csv").write_text("id,line\n" + "B,1\n" * 2 + "".join(f"A,{n}\n" for n in range(9)))
+    code, output = load(path, "--name", names[0], "--key", "id")
+    assert (code, output.count('with the key {"id":{"S":"A"}}'), '"B"' in output) == (1, 5, False)
+    assert f"{names[0]} lacks 8 rows" in output
+    assert load(path, "--name", names[0], "--key", "id", "--append")[0] == 1
+    assert load(path, "--name", names[0], "--key", "id", "--append", "--keep-last")[0] == 0
+    assert scan(client, names[0])[0] == item("A") | {"line": {"S": "8"}}
+    assert load(path, "--name", names[1], "--key", "id", "--sort-key", "line")[0] == 0
+
+
+@pytest.mark.parametrize(
+    ("name", "content", "code"),
+    [
+        ("more.json", '{"Responses": {"%s": [{"id": {"S": "b"}}]}, "UnprocessedKeys": {"t": {"Keys": [1]}}}', 1),
+        ("more.json", '{"id": "b", "id": "c"}', 1),
+        ("more.txt", "id\nb\n", 1),
+        ("more.parquet", "PAR1\x15", 1),
+        ("more.yaml", "Items:\n- id:\n", 1),
+        ("README.md", "Sample data", 0),
+        ("template.yaml", "Resources: {}", 0),
+    ],
+)
+def test_whatever_may_have_been_rows_is_missed(load, tmp_path, names, name, content, code):
+    saved(tmp_path / "first.json", item("a"))
+    (tmp_path / name).write_text(content.replace("%s", names[0]))
+    ended, output = load(tmp_path, "--name", names[0], "--key", "id")
+    assert (ended, name in output) == (code, bool(code))
+
+
+def test_a_second_sheet_with_the_key_is_missed(load, tmp_path, names):
+    book, path = Workbook(), tmp_path / f"{names[0]}.xlsx"
+    for title, heading, code in (("first", "id", 0), ("notes", "text", 0), ("second", "id", 1)):
+        sheet = book.create_sheet(title)
+        sheet.append([heading])
+        sheet.append([title])
+        book.save(path)
+        assert load(path, "--key", "id", "--append")[0] == code
+    assert load(path, "--append", "--sheet", "second")[0] == 0
+
+
+@pytest.mark.parametrize("delimiter", ",\t")
+def test_csv_without_a_header_takes_one_from_the_option(client, load, tmp_path, names, delimiter):
+    (path := tmp_path / f"{names[0]}.csv").write_text("a,3\nb,4\n".replace(",", delimiter))
+    assert "with --header" in load(path, "--key", "id")[1]
+    assert "does not name the key" in load(path, "--key", "id", "--header", "sku,n")[1]
+    assert load(path, "--key", "id", "--header", "id,n", "--number", "n")[0] == 0
+    assert scan(client, names[0]) == [item("a") | {"n": {"N": "3"}}, item("b") | {"n": {"N": "4"}}]
 
 
 def test_a_late_definition_and_a_link_in_an_archive_are_reported(load, tmp_path, names):
@@ -246,7 +308,8 @@ def test_a_time_to_live_and_a_stray_file_beside_a_schema(client, load, tmp_path,
     for stem in (names[0], "stray"):
         saved(tmp_path / f"{stem}.json", item(stem))
     code, output = load(tmp_path)
-    assert (code, "stray.json: it goes into" in output, "is ignored" in output) == (0, True, status == "DISABLED")
+    is_missing = status == "DISABLED"
+    assert (code, "stray.json: it goes into" in output, "is not applied" in output) == (is_missing, True, is_missing)
     assert client.describe_time_to_live(TableName=names[0])["TimeToLiveDescription"]["TimeToLiveStatus"] == status
 
 

@@ -85,7 +85,9 @@ def test_typed_json_imports_to_an_equal_table(key, others, cluster, sql, tmp_pat
 
 def test_csv_imports_to_an_equal_table(cluster, sql, tmp_path):
     sql("\\create sheet id:N")
-    cluster.client().put_item(TableName="sheet", Item={"id": {"N": DIGITS}, **EVERY_TYPE, "s": {"S": "=1;\n@a"}})
+    cluster.client().put_item(
+        TableName="sheet", Item={"id": {"N": DIGITS}, **EVERY_TYPE, "s": {"S": "=1;\n@a\x1b\0\x9b\rb"}}
+    )
     (tmp_path / "copy.csv").write_text(sql("SELECT * FROM sheet", "--format", "csv"), newline="")
     assert (
         called("table", "import", str(tmp_path / "copy.csv"), "--key", "id", "--endpoint", cluster.endpoint).returncode

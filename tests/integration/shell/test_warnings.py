@@ -27,8 +27,8 @@ def count(cluster, table):
     return cluster.client().scan(TableName=table, ConsistentRead=True)["Count"]
 
 
-def test_a_piped_script_is_warned_and_goes_on(cluster):
-    command = trizone_command("sql", "--endpoint", cluster.endpoint)
+def test_the_option_lets_a_piped_script_go_on(cluster):
+    command = trizone_command("sql", "--endpoint", cluster.endpoint, "--ignore-warnings")
     script = GUARDED_DELETE.format(table="warned")
     ended = subprocess.run(command, input=script, capture_output=True, text=True, timeout=60, check=False)
     assert (ended.returncode, ended.stdout) == (0, "")
@@ -38,13 +38,15 @@ def test_a_piped_script_is_warned_and_goes_on(cluster):
     assert count(cluster, "warned") == 0
 
 
-def test_the_option_stops_the_script_and_keeps_the_item(cluster):
-    ended = run(cluster, GUARDED_DELETE.format(table="kept"), "--fail-on-warning")
+def test_a_script_stops_before_a_doubtful_write(cluster):
+    ended = run(cluster, GUARDED_DELETE.format(table="kept"))
     assert ended.returncode == 1
     assert "Line 3: The statement was not run" in ended.stderr
     assert count(cluster, "kept") == 1
-    assert "Did you mean id?" in run(cluster, "SELECT * FROM kept WHERE ID = 'a'").stderr
-    guarded = run(cluster, "DELETE FROM kept WHERE id = 'a' AND Stage <> 'SHIPPED'", "--fail-on-warning")
+    for options, code in [([], 0), (["--fail-on-warning"], 1)]:
+        read = run(cluster, "SELECT * FROM kept WHERE ID = 'a'", *options)
+        assert (read.returncode, "Did you mean id?" in read.stderr) == (code, True)
+    guarded = run(cluster, "DELETE FROM kept WHERE id = 'a' AND Stage <> 'SHIPPED'")
     assert ("Did you mean stage?" in guarded.stderr, count(cluster, "kept")) == (True, 1)
     failed = run(cluster, "UPDATE kept SET name = \"Ada\" WHERE id = 'a'")
     assert (failed.returncode, "write 'Ada'" in failed.stderr) == (1, True)

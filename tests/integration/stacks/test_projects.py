@@ -85,6 +85,29 @@ def test_a_child_that_was_deployed_by_itself_keeps_its_table_and_its_parent_stil
     assert "exists outside this stack" in parent.warnings[0]
 
 
+@pytest.mark.parametrize(
+    ("child", "cause"),
+    [(nested("https://example.s3.amazonaws.com/db.json"), "Db: The nested"), (nested("child.json"), "DbItems")],
+)
+def test_a_child_whose_tables_would_be_missing_must_be_left_out(cluster, deploy, folder, name, child, cause):
+    files = {"template.json": template(Own=table(TableName=name), Db=child)}
+    write(folder, files | {"child.json": template(Items=table(TableName={"Fn::ImportValue": "unknown"}))})
+    code, output = deploy(folder)
+    assert (code, cause in output.splitlines()[-1], tables(cluster, name)) == (1, True, [])
+    with pytest.raises(ValueError, match=cause):
+        cluster.deploy(folder)
+    assert (deploy(folder, "--parameter", "Db=")[0], tables(cluster, name)) == (0, [name])
+
+
+def test_a_plugins_table_must_be_left_out(deploy, folder, name):
+    constructs = {"data": {"type": "database/dynamodb-single-table"}}
+    service = {"service": name, "constructs": constructs, "resources": {"Resources": {"Own": table()}}}
+    write(folder, {"serverless.json": service})
+    code, output = deploy(folder)
+    assert (code, "The construct data" in output) == (1, True)
+    assert deploy(folder, "--parameter", "data=")[0] == 0
+
+
 def test_an_error_in_a_child_stops_its_parent(tmp_path):
     children = {
         "not valid": "{",
@@ -132,16 +155,24 @@ def test_a_nested_functions_handler_runs_from_its_own_folder(cluster, folder, na
 
 
 @pytest.mark.rotating
-def test_a_parents_handler_runs_although_its_child_has_an_error(cluster, folder, name):
+def test_a_parents_handler_runs_although_its_broken_child_is_left_out(cluster, folder, name):
     event = {"Stream": {"Fn::GetAtt": "Items.StreamArn"}, "StartingPosition": "TRIM_HORIZON"}
     properties = {"InlineCode": "def handle(*_): print('called')", "Runtime": "python3.12", "Handler": "index.handle"}
     properties["Events"] = {"Changes": {"Type": "DynamoDB", "Properties": event}}
     own = {"Items": table(TableName=name, **STREAM), "Print": {"Type": "AWS::Serverless::Function"}}
     own["Print"]["Properties"] = properties
     write(folder, {"template.json": template(**own, Db=nested("child.json")), "child.json": "{"})
-    cluster.deploy(folder)
+    cluster.deploy(folder, parameters={"Db": ""})
     cluster.client().put_item(TableName=name, Item=ITEM)
-    run = Up("--stack", str(folder), "--endpoint", cluster.endpoint, command=trizone_command("trigger", "run"))
+    run = Up(
+        "--stack",
+        str(folder),
+        "--parameter",
+        "Db=",
+        "--endpoint",
+        cluster.endpoint,
+        command=trizone_command("trigger", "run"),
+    )
     try:
         assert "Print" in run.line_with("called")
     finally:
@@ -214,27 +245,44 @@ def test_samconfig_applies_only_on_request(cluster, deploy, folder, name):
 SEEDED = [{"id": {"S": "a"}, "n": {"N": "1.5"}}, {"id": {"S": "b"}, "s": {"SS": ["x"]}}]
 
 
-def write_seeded(folder, name):
+def write_seeded(folder, name, **members):
     source = {"table": name, "sources": ["plain.json", "none.json"], "rawsources": ["raw.data"]}
     service = {"service": name, "custom": {"dynamodb": {"seed": {"all": {"sources": [source]}}}}}
     service["resources"] = {"Resources": {"T": table(TableName=name)}}
     files = {"plain.json": {"id": "a", "n": 1.5}, "none.json": [], "raw.data": SEEDED[1:]}
-    write(folder, files | {"serverless.json": service})
+    write(folder, files | {"serverless.json": service | members})
 
 
 @pytest.mark.parametrize("by_command", [False, True])
-def test_seeds_are_loaded_only_on_request_and_say_what_they_replace(cluster, deploy, capsys, folder, name, by_command):
+def test_seeds_are_loaded_only_on_request_and_replace_items_only_with_append(cluster, deploy, folder, name, by_command):
     def items():
         return sorted(cluster.client().scan(TableName=name, ConsistentRead=True)["Items"], key=str)
 
     write_seeded(folder, name)
     assert ("add --seed" in deploy(folder)[1], items()) == (True, [])
-    for has_items in (False, True):
-        if by_command:
-            code, text = deploy("--seed", folder)
-        else:
-            code, text = len(cluster.deploy(folder, seed=True).warnings), capsys.readouterr().err
-        assert (code, text.count(f"{name} has items"), items()) == (0, has_items, SEEDED)
+    changed = SEEDED[0] | {"n": {"N": "7"}}
+    if by_command:
+        assert (deploy("--seed", folder)[0], items()) == (0, SEEDED)
+        cluster.client().put_item(TableName=name, Item=changed)
+        assert (deploy("--seed", folder)[0], items()[0]) == (1, changed)
+        assert deploy("--seed", "--append", folder)[0] == 0
+    else:
+        assert (cluster.deploy(folder, seed=True).warnings, items()) == ([], SEEDED)
+        with pytest.raises(ValueError, match="already has items"):
+            cluster.deploy(folder, seed=True)
+        cluster.deploy(folder, seed=True, append=True)
+    assert items() == SEEDED
+
+
+@pytest.mark.parametrize(("plugin", "kind"), [("serverless-dynamodb-local", "B"), ("serverless-dynamodb", "M")])
+def test_a_seeds_buffers_are_read_as_its_plugin_reads_them(cluster, deploy, folder, name, plugin, kind):
+    write_seeded(folder, name, plugins=[plugin])
+    buffer = {"type": "Buffer", "data": [1, 250]}
+    write(folder, {"plain.json": {"id": "a", "top": buffer, "inner": [buffer]}})
+    code, text = deploy("--seed", folder)
+    item = cluster.client().get_item(TableName=name, Key={"id": {"S": "a"}}, ConsistentRead=True)["Item"]
+    assert (code, list(item["top"]), list(item["inner"]["L"][0])) == (0, [kind], ["M"])
+    assert ("plain.json.options" in text) == (kind == "M")
 
 
 @pytest.mark.slow
@@ -374,7 +422,7 @@ def test_an_unknown_stream_does_not_delete_a_live_mapping(cluster, folder, name,
 
 def test_a_stack_without_tables_says_so(deploy, folder, name):
     write(folder, {"template.json": family(name)["template.json"]})
-    assert "is deployed. It has no tables." in deploy(folder)[1]
+    assert "is deployed. It has no tables." in deploy(folder, "--parameter", "Db=")[1]
     write(folder, family(name))
     assert "no tables" not in deploy(folder)[1]
 
@@ -383,7 +431,7 @@ def test_a_bad_item_of_a_seed_is_named_once_with_what_is_loaded_and_what_is_not(
     write_seeded(folder, name)
     write(folder, {"plain.json": [{"id": "a"}, {"other": "b"}]})
     code, text = deploy(folder, "--seed")
-    assert (code, text.count("Missing the key id"), ".options" in text) == (2, 1, False)
+    assert (code, text.count("Missing the key id"), "plain.json.options" in text) == (1, 1, True)
     assert f"Imported 1 row from 1 file into {name}; skipped 1 bad row." in text
     assert f"without {folder}/none.json, {folder}/raw.data." in text
 

@@ -81,7 +81,8 @@ def test_a_backfill_checks_vectors_before_it_writes(cluster, table, trizone, tmp
 
 def test_a_design_leaves_them_out(table, trizone, tmp_path):
     (tmp_path / "stack.json").write_text(stacks.template(Shop=stacks.table(**stacks.vectors("near", schema=["a"]))))
-    live, template = trizone("design", "init", "--table", table), trizone("design", "init", "stack.json", at=None)
+    live = trizone("design", "init", "--table", table, code=1)
+    template = trizone("design", "init", "stack.json", at=None, code=1)
     for name, key, (text, warnings) in ((table, "pk", live), ("Shop", "id", template)):
         assert tomllib.loads(text)["tables"] == {name: {"partition_key": key}}
         assert f"The vector index near of {name} is left out" in warnings
@@ -97,9 +98,9 @@ def test_advice_leaves_them_out(cluster, table):
             cluster.client().search_vectors(TableName=table, IndexName="near", SearchVector=ITEMS[0]["v"]["L"], TopK=1)
         finally:
             process.send_signal(signal.SIGINT)
-        report, warnings = process.communicate(timeout=60)
-    assert (process.returncode, [each["name"] for each in json.loads(report)["patterns"]]) == (0, [f"PutItem {table}"])
-    assert f"leaves out the vector indexes of {table}" in warnings
+        report = json.loads(process.communicate(timeout=60)[0])
+    assert (process.returncode, [each["name"] for each in report["patterns"]]) == (1, [f"PutItem {table}"])
+    assert report["observed"]["missed"] == [f"The advice leaves out the vector indexes of {table}."]
 
 
 def test_status_and_splits_know_them_and_hot_keys_do_not(cluster, table, trizone):

@@ -124,7 +124,7 @@ def stopped(cluster: Cluster, expected: dict[str, Any]) -> Looks:
     with source():
         yield finished(cluster, *COPY)
     yield lambda: item_differences(expected["copied"], scan(dynamodb, "copied", "of-kind"), "the resumed copy's index")
-    yield finished(cluster, *BACKFILL, *FAST)
+    yield finished(cluster, *BACKFILL, "--overwrite", *FAST)
     yield same("the resumed backfill", ["-1"], lambda: [*{item["n"]["N"] for item in scan(dynamodb, "members")}])
     for file in ("half.undo.jsonl", "whole.undo.jsonl"):
         yield finished(cluster, "table", "undo-backfill", "members", file, *FAST)

@@ -192,7 +192,7 @@ def test_members_beside_a_valid_type_are_reported():
 
 def test_a_table_name_that_comes_too_late_is_reported(monkeypatch):
     monkeypatch.setattr(json_text, "RECORD_BYTES_MAX", 1 << 16)
-    assert "put TableName first" in str(rows({"Items": [TYPED] * 4_000, "TableName": "t"})[1].notes)
+    assert rows({"Items": [TYPED] * 4_000, "TableName": "t"})[1].late_table == "t"
 
 
 def test_a_schema_file_is_no_set_of_lists():

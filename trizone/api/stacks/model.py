@@ -233,7 +233,8 @@ class StackPlan(msgspec.Struct, omit_defaults=True):
 
     `loss` describes the tables and replicas that it deletes, if any may have items. `at_risk` has the identifiers that
     a caller sends to confirm those deletions.
-    `irreversible` has a sentence for each change that no rollback can undo.
+    `irreversible` has a sentence for each change that no rollback can undo. `lacking` has those of the `warnings`
+    which say that tables may be missing.
     """
 
     changes: list[ResourceChange] = []
@@ -243,6 +244,7 @@ class StackPlan(msgspec.Struct, omit_defaults=True):
     loss: str = ""
     at_risk: list[str] = []
     irreversible: list[str] = []
+    lacking: list[str] = []
 
     @property
     def adopted_ids(self) -> frozenset[str]:

@@ -166,6 +166,7 @@ def make_plan(
     # Mask the values of NoEcho parameters in every text that the caller will see.
     plan.irreversible = [stack.input.hide(wanted.hide(each)) for each in plan.irreversible]
     plan.warnings = [stack.input.hide(wanted.hide(each)) for each in plan.warnings]
+    plan.lacking = [stack.input.hide(wanted.hide(each)) for each in template.lacking]
     plan.warnings += [f"{each} This cannot be undone, so it comes last." for each in plan.irreversible]
     for change in plan.changes:
         change.error = stack.input.hide(wanted.hide(change.error))

@@ -87,10 +87,15 @@ async def _list(client: ClusterClient) -> None:
         print_backups(entries)
     if not await confirm_listing(client, entries):
         location = client.router_settings.archive
-        warn(f"warning: {location} shows nothing of this cluster, and no auto-admin answers whether it should.")
+        doubt = f"{location} shows nothing of this cluster, and no auto-admin answers whether it should."
+        if not entries:
+            raise CommandError(doubt, code=1)
+        warn(f"warning: {doubt}")
     elif not entries:
         print_backups(entries)
     _print_lacks(entries, await explain_partial(client, entries))
+    if any(copy is None for *_, copy in entries):
+        raise CommandError("The list may lack backups, because files were skipped; see trizone archive verify.", code=1)
 
 
 async def _take_scheduled(client: ClusterClient, options: ScheduleOptions) -> None:
@@ -101,12 +106,10 @@ async def _take_scheduled(client: ClusterClient, options: ScheduleOptions) -> No
 
 
 def _print_created(created: CreatedBackup) -> None:
-    name, copy, warning, _ = created
+    name, copy, *_ = created
     print(f"The backup {name} holds {counted(len(copy.tables), 'table')} and {counted(len(copy.users), 'user')}.")
     if copy.stacks or copy.mappings:
         print(f"It also holds {counted(len(copy.stacks), 'stack')} and {counted(len(copy.mappings), 'mapping')}.")
-    if warning:
-        warn(f"warning: {warning}")
     if any(user.keys for user in copy.users):
         print("Keep the cluster's key file: it is not in the backup, and the users' secret keys need it.")
     if any(table.encryption for table in copy.tables):

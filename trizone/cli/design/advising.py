@@ -210,7 +210,7 @@ class _Inbox:
 
 
 def _stored(router: RouterClient, observation: Observation) -> dict[str, TableUse]:
-    """Return the sizes of the tables that still exist."""
+    """Return the sizes of the tables that still exist, and note in the observation which have vector indexes."""
     found = {}
     with closing(RouterClient(router.endpoint, router.variables, interactive=True)) as client:
         # A group that merges several generated table names has no single table to describe.
@@ -223,7 +223,7 @@ def _stored(router: RouterClient, observation: Observation) -> dict[str, TableUs
                     break
                 continue
             if table.get("VectorIndexes"):
-                print(printable(f"The advice leaves out the vector indexes of {group.name}."), file=sys.stderr)
+                observation.with_vector_indexes.add(group.name)
             indexes = (*table.get("LocalSecondaryIndexes", ()), *table.get("GlobalSecondaryIndexes", ()))
             parts = {TABLE: table} | {each["IndexName"]: each for each in indexes}
             items = {name: each.get("ItemCount", 0) for name, each in parts.items()}
@@ -240,5 +240,5 @@ def _print(advice: Advice, stored: dict[str, TableUse], options: AdviceOptions) 
         scaled = f"; the rates are multiplied by {seen.scale:,g}" if seen.scale != 1 else ""
         refused = f", of which {seen.refused:,} did no work because of an error" if seen.refused else ""
         print(f"Saw {counted(seen.requests, 'request')} for items in {figure(seen.seconds)} s{refused}{scaled}.")
-        print("".join(f"Incomplete: {each}\n" for each in seen.missed))
-    return print_report(report, strict=options.strict, as_json=options.as_json)
+        print("".join(f"Incomplete: {printable(each)}\n" for each in seen.missed))
+    return print_report(report, strict=options.strict, as_json=options.as_json) or int(bool(report.observed.missed))

@@ -54,7 +54,7 @@ def init(arguments: argparse.Namespace) -> int:
     else:
         _write(output, content, replaces=arguments.force)
         print(printable(f"Wrote {counted(len(tables), 'table')} to {output}. Run trizone design check on it."))
-    return int(is_incomplete)
+    return int(is_incomplete or any(each.table.vector_indexes for each in tables))
 
 
 def _tables(arguments: argparse.Namespace) -> tuple[list[TableSource], bool]:

@@ -113,6 +113,7 @@ class FileSource:
             self._skip(row.line, row.error)
         for line, text in findings.notes.values():
             self._report(f"{self._path}:{line}: {text}")
+        self.incomplete |= bool(findings.losses)
         found = []
         for name, definition in findings.definitions.items():
             table = _table(name or self._path.stem, checked_schema(definition, str(self._path)))
@@ -126,6 +127,7 @@ class FileSource:
         """Return the table with its valid rows as sample items. Of rows with the same key, the last wins."""
         kept: dict[bytes, FileRow] = {}
         if len(rows) > ITEMS_MAX:
+            self.incomplete = True
             self._report(f"{self._path}: Only the first {ITEMS_MAX:,} items of {table.name} are read.")
         for row in rows[:ITEMS_MAX]:
             try:
@@ -134,7 +136,7 @@ class FileSource:
                 self._skip(row.line, f"The item is left out: {error.message}")
                 continue
             if key in kept and kept[key].item != row.item:
-                self._report(f"{self._path}:{row.line}: The item replaces that of line {kept[key].line}, with its key.")
+                self._skip(row.line, f"The item replaces that of line {kept[key].line}, with its key.")
             # A facet is the item's kind in a Workbench model. A row without one inherits that of the row it replaces.
             row.facet = row.facet or kept.get(key, row).facet
             kept[key] = row
@@ -158,7 +160,8 @@ class FileSource:
         triggers = [each.logical_id for each in template.resources.values() if each.type == kinds.MAPPING]
         triggers += (each.logical_id for each in template.skipped if each.type == kinds.MAPPING)
         unused = [f"The parameter {each} is not used." for each in template.unused]
-        for warning in (*template.warnings, *unused):
+        self.incomplete |= bool(loaded.lacking or template.lacking)
+        for warning in (*loaded.lacking, *template.warnings, *unused):
             is_about_trigger = any(f": {name}{end}" in warning for name in triggers for end in ".:")
             if not is_about_trigger:
                 self._report(warning)

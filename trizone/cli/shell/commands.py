@@ -56,10 +56,14 @@ def _add_shared_options(command: Parser) -> None:
         "--json", dest="format", action="store_const", const="json", help="write results as with --format json"
     )
     command.add_argument("--eventual", action="store_true", help="read with eventual consistency, at half the capacity")
-    command.add_argument(
-        "--fail-on-warning",
+    warnings = command.add_mutually_exclusive_group()
+    warnings.add_argument(
+        "--fail-on-warning", action="store_true", help="also stop before a read with a likely mistake"
+    )
+    warnings.add_argument(
+        "--ignore-warnings",
         action="store_true",
-        help='do not run a statement with a likely mistake, such as a "string" in double quotes, and exit with 1',
+        help='make a write despite a likely mistake, such as a "string" in double quotes',
     )
 
 
@@ -107,7 +111,9 @@ def _shell(cluster: ClusterClient, arguments: argparse.Namespace) -> Shell:
     from trizone.cli.shell.shell import Shell
 
     default_format = "table" if _is_interactive(arguments) else "json"
-    options = ShellOptions(arguments.format or default_format, not arguments.eventual, arguments.fail_on_warning)
+    options = ShellOptions(
+        arguments.format or default_format, not arguments.eventual, arguments.ignore_warnings, arguments.fail_on_warning
+    )
     return Shell(cluster, options, COMMANDS)
 
 

@@ -31,7 +31,7 @@ UNPAGED_ROWS: Final = 1_000
 _ROWS_BESIDE_ITEMS: Final = 4
 """A page also has a heading, a rule, the pager's question and the last line of the page before."""
 _CONTROL: Final = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]|\r(?!\n)")
-"""The control characters that CSV has no way to quote."""
+"""The characters in CSV that could control a terminal."""
 
 
 def prepare_output() -> None:
@@ -70,17 +70,17 @@ def write_csv(items: Iterable[Item], *, is_first: bool = True) -> bool:
         waiting.seek(0)
         order = list(columns)
         header = typed_csv.header_line(order)
-        escapes = _write_without_controls(header if is_first else header.removeprefix("\ufeff"))
+        escapes = _write_csv_line(header if is_first else header.removeprefix("\ufeff"))
         for line in waiting:
-            escapes += _write_without_controls(typed_csv.item_line(order, orjson.loads(line)))
+            escapes += _write_csv_line(typed_csv.item_line(order, orjson.loads(line)))
     if escapes:
-        warn("Control characters were written as escapes such as \\u001b. The JSON formats keep them exactly.")
+        warn("Control characters are shown as escapes such as \\u001b. A file or a pipe gets them exactly.")
     return True
 
 
-def _write_without_controls(line: str) -> int:
-    """Write the line, and return how many control characters were escaped in it."""
-    text, count = _CONTROL.subn(lambda found: escape_invisible(found[0]), line)
+def _write_csv_line(line: str) -> int:
+    """Write the line, and return how many control characters were escaped in it, which only a terminal needs."""
+    text, count = _CONTROL.subn(lambda found: escape_invisible(found[0]), line) if sys.stdout.isatty() else (line, 0)
     sys.stdout.write(text)
     return count
 

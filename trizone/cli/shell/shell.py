@@ -175,9 +175,12 @@ class Shell:
             warn(f"{place}Warning: {warning}")
         if warnings and self.options.fails_on_warning:
             raise CommandError("The statement was not run, because of --fail-on-warning.", code=1)
-        if warnings and self.is_interactive and execution.is_write:
-            confirm_loss("This write may not do what you mean.", "Nothing was changed.")
-            self.reconnect_after_pause()
+        if not warnings or not execution.is_write or self.options.ignores_warnings:
+            return
+        if not self.is_interactive:
+            raise CommandError("The statement was not run; correct it, or add --ignore-warnings.", code=1)
+        confirm_loss("This write may not do what you mean.", "Nothing was changed.")
+        self.reconnect_after_pause()
 
     def _run_command(self, text: str) -> None:
         try:

@@ -12,12 +12,12 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import asdict
 from itertools import chain, count
-from pathlib import Path
 from typing import TextIO
 
 from trizone.cli.first_region import client_of_first_region
 from trizone.cli.stacks.seeds import wants_seeds
 from trizone.errors import CommandError, RefusedError
+from trizone.formats.rows import SeedFile
 from trizone.stacks import DeployedStack
 from trizone.toolkit.client import client_for
 from trizone.toolkit.client.router_client import RouterClient
@@ -48,7 +48,7 @@ def deploy(arguments: argparse.Namespace) -> None:
     if proposed.seeds:
         from trizone.data_tools.loading.seeding import load_seed
 
-        load_seed(router, proposed.seeds, print_progress_to_stderr)
+        load_seed(router, proposed.seeds, print_progress_to_stderr, append=arguments.append)
     if arguments.json:
         print(json.dumps(asdict(stack), indent=2))
     elif arguments.env:
@@ -130,8 +130,8 @@ def source_of(arguments: argparse.Namespace) -> StackSource:
     )
 
 
-def seeds_of(router: RouterClient, arguments: argparse.Namespace) -> tuple[tuple[str, Path], ...]:
-    """Return the template's own seeds: each table's name with a file of its items. Raises ClientError."""
+def seeds_of(router: RouterClient, arguments: argparse.Namespace) -> tuple[SeedFile, ...]:
+    """Return the template's own seeds. Raises ClientError."""
     return StackClient(router).load(source_of(arguments)).seeds or ()
 
 
@@ -181,8 +181,8 @@ def variables_of(stack: DeployedStack) -> dict[str, str]:
 
 
 def _check(proposed: ProposedChanges, report: Callable[[str], None]) -> None:
-    """Raise RefusedError for the last change that would fail. An error is one line, so `report` gets the others."""
-    if errors := [each.error for each in proposed.changes if each.error]:
+    """Raise RefusedError for the plan's last error. An error is one line, so `report` gets the others."""
+    if errors := proposed.errors:
         for error in errors[:-1]:
             report(error)
         raise RefusedError(errors[-1])

@@ -22,6 +22,7 @@ def define_stack(stack: Parser) -> None:
         each.add_argument("stack", type=Path, metavar="FILE", help=FILE_HELP)
         add_template_options(each, adopts=True)
         each.add_argument("--seed", action="store_true", help="also load the seeds that serverless.yml names")
+    deploy.add_argument("--append", action="store_true", help="let the seeds replace items with equal keys")
     which = delete.add_mutually_exclusive_group(required=True)
     which.add_argument("stack_name", nargs="?", metavar="NAME", help="the stack's name")
     which.add_argument("--name", help="name the stack with an option instead of NAME")

@@ -2,7 +2,7 @@
 
 import argparse
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 from typing import Any, NoReturn
 
@@ -27,14 +27,32 @@ def describe_table(arguments: argparse.Namespace) -> None:
     with client_of_first_region(arguments).api() as client:
         table = described_table(client, arguments.table)
         described: dict[str, Any] = {"Table": table}
-        with suppress(ApiError):  # each needs its own permission, and a table that is ready
+        denied: list[str] = []
+        with _optional("time to live", denied):
             described |= client.call("DescribeTimeToLive", TableName=arguments.table)
-        with suppress(ApiError):
+        with _optional("tags", denied):
             tags = client.listed("ListTagsOfResource", "Tags", "NextToken", ResourceArn=table["TableArn"])
             described["Tags"] = list(tags)
     if arguments.json:
         print_json(described)
-        return
+    else:
+        _print_description(described)
+    if denied:
+        raise CommandError(f"The description lacks the {' and the '.join(denied)}, because access was denied.", code=1)
+
+
+@contextmanager
+def _optional(part: str, denied: list[str]) -> Iterator[None]:
+    """Go on without a part of the description. Each needs its own permission, and a table that is ready."""
+    try:
+        yield
+    except ApiError as error:
+        if error.type == "AccessDeniedException":
+            denied.append(part)
+
+
+def _print_description(described: dict[str, Any]) -> None:
+    table = described["Table"]
     spec = TableSpec.from_request(table | table.get("BillingModeSummary", {}))
     print_table(("table", printable(spec.name)), _settings(described, spec))
     if spec.indexes:

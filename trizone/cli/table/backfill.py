@@ -52,7 +52,9 @@ def backfill(arguments: argparse.Namespace) -> int:
     show = _ProgressPrinter()
     stop = BackfillStop()
     transform = _transform(arguments, show)
-    options = _options(arguments)._replace(allow_removal=arguments.allow_removal, segments=arguments.segments)
+    options = _options(arguments)._replace(
+        allow_removal=arguments.allow_removal, overwrite=arguments.overwrite, segments=arguments.segments
+    )
     with closing(_client(arguments, stop, show)) as client:
         engine = TableBackfill(client, stop, transform, options, show)
         if arguments.dry_run:
@@ -72,12 +74,17 @@ def undo_backfill(arguments: argparse.Namespace) -> int:
     """Run `undo-backfill`, and return its exit code. Raises CommandError and ClientError."""
     show = _ProgressPrinter()
     stop = BackfillStop()
-    choices = UndoOptions(arguments.file, arguments.whole_items, arguments.moved, arguments.dry_run)
+    choices = UndoOptions(
+        arguments.file, arguments.whole_items, arguments.moved, arguments.dry_run, arguments.each_attribute
+    )
     with closing(_client(arguments, stop, show)) as client:
         counts = BackfillUndo(client, stop, _options(arguments), choices, show).run()
     print(f"{printable(arguments.table)}: {counts.summary('to restore' if arguments.dry_run else 'restored')}.")
     if arguments.dry_run:
         print("Nothing was written.")
+    if counts.left and not arguments.whole_items:
+        warn("Some values were left because others of their item have changed; --each-attribute restores them.")
+        return 1
     return 1 if counts.failed else 0
 
 
@@ -93,14 +100,18 @@ def _transform(arguments: argparse.Namespace, show: ProgressCallback) -> Templat
 
 def _options(arguments: argparse.Namespace) -> BackfillOptions:
     read_units = arguments.read_units or arguments.write_units
-    return BackfillOptions(arguments.table, read_units, arguments.write_units, writers=arguments.writers)
+    return BackfillOptions(
+        arguments.table,
+        read_units,
+        arguments.write_units,
+        single_region_writes=arguments.single_region_writes,
+        writers=arguments.writers,
+    )
 
 
 def _confirm(table: str) -> None:
     if not can_ask():
-        raise CommandError(
-            "Nothing was written, because --ask has no terminal; leave it out to accept the warnings.", 1
-        )
+        raise CommandError("Nothing was written, because --ask has no terminal to confirm the warnings.", 1)
     if not is_confirmed(printable(f"This changes {table}.")):
         raise CommandError("Nothing was written.", 1)
 

@@ -32,7 +32,9 @@ def add_backfill_commands(table: Parser) -> None:
         metavar="NAME=JSON",
         help="set an attribute to a value of any type, such as Points=0 (repeatable; default: none)",
     )
-    add("--if-missing", action="store_true", help="set only the attributes that an item lacks, and replace no value")
+    values = command.add_mutually_exclusive_group().add_argument
+    values("--if-missing", action="store_true", help="set only the attributes that an item lacks")
+    values("--overwrite", action="store_true", help="replace the values that items have, instead of stopping")
     add("--allow-removal", action="store_true", help="let the function remove attributes")
     add(
         "--undo-file",
@@ -68,7 +70,9 @@ def add_backfill_commands(table: Parser) -> None:
     add = command.add_argument
     add("table", metavar="TABLE", help="the table's name")
     add("file", type=Path, metavar="FILE", help="the backfill's --undo-file")
-    add("--whole-items", action="store_true", help="leave all of an item if any of its values has changed since")
+    extent = command.add_mutually_exclusive_group().add_argument
+    extent("--whole-items", action="store_true", help="leave all of an item if any of its values has changed since")
+    extent("--each-attribute", action="store_true", help="restore a function's values even if others have changed")
     add("--moved", action="store_true", help="accept another endpoint than the backfill's, if it has the same table")
     add("--dry-run", action="store_true", help="only read, and count what would be restored")
     _add_limits_and_target(command)
@@ -96,6 +100,11 @@ def _add_limits_and_target(command: Parser) -> None:
         default=16,
         metavar="N",
         help="run this many writes in parallel (default: %(default)s)",
+    )
+    add(
+        "--single-region-writes",
+        action="store_true",
+        help="confirm that the application writes this global table in no other region meanwhile",
     )
     add(
         "--region",

@@ -6,7 +6,7 @@ A first pass writes the changes, and a final pass counts the items that still ne
   application's write, and it is applied once even if it is sent twice.
 - A transform must leave its own result alone, so an item that is seen again after a restart is not changed again.
 - The checkpoint never passes an unfinished item (passes.py), and the failures that it counts are on disk before it is.
-- Each change is warned of if it overwrites a value (risks.py), and is durable in the undo file, if there is one, before
+- A change replaces a value only on request (risks.py), and is durable in the undo file, if there is one, before
   it is sent (undo_file.py). undo.py restores the values of that file.
 - Requests go only to the table that was described first, and not to a later one of its name (described_table.py).
 """

@@ -9,7 +9,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from trizone.data_tools.backfill.checkpoint import BackfillSubject
-from trizone.data_tools.backfill.risks import eventual_regions, replication_warnings
+from trizone.data_tools.backfill.risks import eventual_regions, replication_risk
 from trizone.data_tools.loading.schema import checked_schema, identity_of, is_still_table
 from trizone.errors import CommandError
 from trizone.toolkit.client.dynamo_client import OUTAGE_FAILURES_MAX
@@ -29,7 +29,7 @@ class DescribedTable:
     """Describes the table, and makes the client verify it before other requests. All methods raise CommandError.
 
     A write can reach another table only if that one was created, and got an item that fits the write's condition,
-    within the time for which a description is trusted. `warnings` apply to any write to the table.
+    within the time for which a description is trusted.
     """
 
     def __init__(self, client: EndpointClient, name: str) -> None:
@@ -43,7 +43,6 @@ class DescribedTable:
                 raise
             raise CommandError(f"{client.endpoint} has no table {name} in {self._region}.", 1) from None
         self.schema = checked_schema({"Table": self.description}, f"of {name}").table
-        self.warnings = replication_warnings(self._eventual_regions(), self._region)
         self._lock = threading.Lock()
         self._trusted_until = 0.0
         client.failures_max = OUTAGE_FAILURES_MAX  # only now, so that a wrong endpoint is reported soon
@@ -54,6 +53,10 @@ class DescribedTable:
         name = self._name.rpartition("/")[2]  # it may be an ARN
         table_id = identity_of(self.description)
         return BackfillSubject(str(self._client.endpoint), self._region, name, table_id, transform)
+
+    def risk(self, has_single_region_writes: bool) -> str:
+        """Return why any write could lose one of the application's in another region, or "" if none could."""
+        return "" if has_single_region_writes else replication_risk(self._eventual_regions(), self._region)
 
     def verify(self) -> None:
         """Raise TableRecreatedError if the name now belongs to another table."""

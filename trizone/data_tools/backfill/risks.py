@@ -1,4 +1,4 @@
-"""Builds the warnings that a backfill may overwrite existing values, or concurrent writes in other regions. Pure.
+"""Describes how a backfill would overwrite existing values, or concurrent writes in other regions. Pure.
 
 A backfill rewrites a table's items. A `GuardedChange` is its planned write of one, from the item `old` to `new`.
 """
@@ -11,10 +11,6 @@ from trizone.data_tools.backfill.changes import GuardedChange, Overwrite, key_te
 
 WARNINGS_MAX: Final = 20
 """Further attributes share one warning of each kind, since a function may write any number of names."""
-UNSEEN_VALUES: Final = (
-    "Warning: only {:,} items were checked. In the others, the backfill replaces any different value; "
-    "pass --if-missing to keep those."
-)
 _ACTIONS: Final[dict[Overwrite, str]] = {
     "replaced": "replaces values of",
     "retyped": "changes the type of",
@@ -36,6 +32,11 @@ class OverwriteTally:
         """The attributes whose type changes."""
         return {name for kind, name in self._counts if kind == "retyped"}
 
+    @property
+    def has_replacements(self) -> bool:
+        """Whether any value is replaced, rather than removed."""
+        return any(kind == "replaced" for kind, _ in self._counts)
+
     def add(self, change: GuardedChange) -> None:
         """Count the change's item."""
         topics = set()
@@ -52,10 +53,12 @@ class OverwriteTally:
             for topic, count in sorted(self._counts.items())
         ]
 
-    def new_warnings(self, change: GuardedChange) -> list[str]:
-        """Return a warning for each of the change's topics that has not been counted yet."""
-        topics = {topic: name for topic, name in self._topics(change) if topic not in self._examples}
-        return [f"{_opening(each)} in {_example(change, each[0], name)}." for each, name in topics.items()]
+    def new_replacement(self, change: GuardedChange) -> str:
+        """Name a value that the change replaces in an attribute that was not counted, or return "" if there is none."""
+        for topic, name in self._topics(change):
+            if topic[0] == "replaced" and topic not in self._examples:
+                return f"{name[:100]!r} in {_example(change, 'replaced', name)}"
+        return ""
 
     def _topics(self, change: GuardedChange) -> Iterator[tuple[_Topic, str]]:
         """Yield the topic and the attribute's name for each value that the change overwrites."""
@@ -86,11 +89,11 @@ def eventual_regions(description: dict[str, Any]) -> set[str]:
     return {str(each.get("RegionName")) for each in replicas if each.get("ReplicaStatus") != "CREATION_FAILED"}
 
 
-def replication_warnings(regions: set[str], own: str) -> list[str]:
-    """Return a warning if the table has eventually consistent replicas in `regions` beside the `own` one."""
+def replication_risk(regions: set[str], own: str) -> str:
+    """Return the risk and its remedy if the table has eventually consistent replicas in `regions` beside its `own`."""
     if not (others := sorted(regions - {own})):
-        return []
-    return [
-        "Warning: this is a global table with eventual consistency, so a change of an item can undo a concurrent write "
-        f"to any of its attributes in {', '.join(others)}. Send all writes to {own} meanwhile."
-    ]
+        return ""
+    return (
+        "This is a global table with eventual consistency, so a change of an item can undo a concurrent write to any "
+        f"of its attributes in {', '.join(others)}. Send all writes to {own} meanwhile, and add --single-region-writes."
+    )

@@ -1,6 +1,6 @@
 """Runs a backfill, which applies the user's *transform* (templates or a function) to every item of a live table.
 
-A run has three steps. A preview plans the changes of a sample, to warn of values that would be overwritten. The first
+A run has three steps. A preview plans the changes of a sample, to find values that would be overwritten. The first
 pass writes the changes. The final pass counts the items that still need one. Both passes save a checkpoint, from which
 an interrupted run resumes. A dry run only plans a sample, and estimates the cost.
 
@@ -12,7 +12,6 @@ for an item without an attribute that a template needs. The final pass, during w
 import hashlib
 import json
 import sys
-import threading
 from collections.abc import Callable
 from contextlib import ExitStack, closing
 from copy import deepcopy
@@ -40,7 +39,7 @@ from trizone.data_tools.backfill.estimate import Estimate, estimate
 from trizone.data_tools.backfill.functions import FunctionTransform
 from trizone.data_tools.backfill.paced_table import PacedTable, WriteHooks, outcome_of
 from trizone.data_tools.backfill.passes import BackfillStop, TablePass, Write
-from trizone.data_tools.backfill.risks import UNSEEN_VALUES, OverwriteTally
+from trizone.data_tools.backfill.risks import OverwriteTally
 from trizone.data_tools.backfill.templates import TemplateTransform
 from trizone.data_tools.backfill.undo_file import UndoFile
 from trizone.dynamo.capacity import READ_UNIT_SIZE
@@ -68,6 +67,8 @@ class BackfillOptions(NamedTuple):
     read_units: int
     write_units: int
     allow_removal: bool = False
+    overwrite: bool = False
+    single_region_writes: bool = False
     segments: int = 8
     writers: int = 16
 
@@ -118,7 +119,6 @@ class TableBackfill:
         subject = self._target.subject(fingerprint)
         self._checkpoint = BackfillCheckpoint(subject, [SegmentCursor() for _ in range(options.segments)])
         self._overwrites = OverwriteTally()
-        self._overwrites_lock = threading.Lock()
         self._lacking: list[str] = []
         self._check_capacity()
 
@@ -129,7 +129,10 @@ class TableBackfill:
         size, examples = self._sample(checkpoint, sample_items, SAMPLE_BYTES, is_last_pass=True)
         self._check_inputs()
         self._list_lacking()
-        self._warn_of_risks(checkpoint)
+        for each in filter(
+            None, (self._report_overwrites(checkpoint), self._target.risk(options.single_region_writes))
+        ):
+            self._warn(each)
         figures = estimate(checkpoint, size, self._described, options.read_units, options.write_units)
         return DryRunResult(checkpoint, examples, figures)
 
@@ -144,9 +147,9 @@ class TableBackfill:
     ) -> BackfillResult:
         """Change all items, resuming from the checkpoint at `path` (./TABLE.backfill.json) unless `restart` is set.
 
-        It first warns of the risks that a sample shows, as `dry_run` does. If there are any, it calls `confirm`, which
-        raises to decline; with `confirm`, a risk that appears only later stops the run. After CommandError or
-        KeyboardInterrupt, the checkpoint is saved for the next run.
+        Unless the options allow it, it stops before it would replace a value. `confirm` is asked instead about the
+        risks in a sample of `sample_items`, and raises to decline. After CommandError or KeyboardInterrupt, the
+        checkpoint is saved for the next run.
         """
         path = path or Path(f"{self._checkpoint.subject.table}.backfill.json")
         undo = None
@@ -156,6 +159,8 @@ class TableBackfill:
             if is_resumed:
                 self._warn(f"Resuming from {path}: {checkpoint.summary()} so far.")
             self._checkpoint = checkpoint
+            if not checkpoint.counting:
+                self._preview(sample_items, confirm)
             if undo_path:
                 if files.uses(undo_path):
                     raise CommandError(f"The checkpoint needs {undo_path}; name another file with --undo-file.")
@@ -164,13 +169,9 @@ class TableBackfill:
                 if is_resumed and not checkpoint.undo_bytes:
                     self._warn(f"The earlier run had no undo file, so {undo_path} will lack its changes.")
                 checkpoint.undo_bytes = undo.size
-            if not checkpoint.counting:
-                has_risks = self._preview(sample_items)
-                if has_risks and confirm:
-                    confirm()
             files.save(encode_checkpoint(checkpoint))
             files.drop_failures_after(checkpoint.failed_bytes)
-            self._both_passes(files, undo, needs_consent=bool(confirm))
+            self._both_passes(files, undo)
             files.finish()
             self._list_failures(files)
         self._check_inputs()
@@ -217,29 +218,32 @@ class TableBackfill:
             self._on_progress(NO_STATUS)
         return size, examples
 
-    def _preview(self, sample_items: int | None) -> bool:
-        """Warn of the risks in a sample of the unfinished items, and return whether there are any."""
+    def _preview(self, sample_items: int | None, confirm: Callable[[], None] | None) -> None:
+        """Raise CommandError if the table, or a sample of its unfinished items, shows a risk that was not accepted."""
+        if risk := self._target.risk(self._options.single_region_writes):
+            if not confirm:
+                raise CommandError(f"{risk} Nothing was written.", 1)
+            self._warn(risk)
         sample = BackfillCheckpoint(self._checkpoint.subject, deepcopy(self._checkpoint.segments))
         size_max = min(SAMPLE_BYTES, PREVIEW_S * self._options.read_units * READ_UNIT_SIZE)
         self._sample(sample, sample_items, size_max, is_last_pass=False)
-        return self._warn_of_risks(sample)
+        refusal = self._report_overwrites(sample)
+        if confirm and (risk or self._overwrites.warnings(sample.scanned)):
+            confirm()
+        elif refusal:
+            raise CommandError(f"{refusal} Nothing was written.", 1)
 
-    def _warn_of_risks(self, sample: BackfillCheckpoint) -> bool:
-        """Warn of what the application may lose, and return whether there is anything."""
-        warnings = self._overwrites.warnings(sample.scanned)
-        if self._templates and not self._templates.if_missing:
-            if warnings:
-                warnings.append("Pass --if-missing to keep the values that items have.")
-            elif not sample.is_done:
-                warnings.append(UNSEEN_VALUES.format(sample.scanned))
-            if self._templates.strings & self._overwrites.retyped:
-                warnings.append("--set writes strings; use --set-json for a number or another type.")
-        warnings += self._target.warnings
-        if self._templates:
-            warnings += self._templates.warnings
-        for each in warnings:
+    def _report_overwrites(self, sample: BackfillCheckpoint) -> str:
+        """Name the values that the sample would lose, and return the remedy if the options do not allow that."""
+        for each in self._overwrites.warnings(sample.scanned):
             self._warn(each)
-        return bool(warnings)
+        if self._templates and self._templates.strings & self._overwrites.retyped:
+            self._warn("--set writes strings; use --set-json for a number or another type.")
+        return self._overwrite_advice() if self._overwrites.has_replacements and not self._options.overwrite else ""
+
+    def _overwrite_advice(self) -> str:
+        alternative = ", or --if-missing to keep them" if self._templates else ""
+        return f"Add --overwrite to replace the values that items have{alternative}."
 
     def _check_capacity(self) -> None:
         """Warn of each limit that leaves the application nothing of the provisioned units."""
@@ -276,7 +280,7 @@ class TableBackfill:
         if not unchanged or templates.if_missing:
             self._warn(sentence if checkpoint.is_done else f"{sentence} --sample 0 reads all items.")
 
-    def _both_passes(self, files: CheckpointFiles, undo: UndoFile | None, *, needs_consent: bool) -> None:
+    def _both_passes(self, files: CheckpointFiles, undo: UndoFile | None) -> None:
         """Run what remains of the first and the final pass, and save the checkpoint regularly and after an error."""
         checkpoint = self._checkpoint
         failed_before = checkpoint.count("failed")
@@ -293,7 +297,9 @@ class TableBackfill:
             checkpoint.failed_bytes += files.add_failure(key, outcome.error)
 
         def before_write(change: GuardedChange) -> None:
-            self._warn_of_new_overwrites(change, needs_consent=needs_consent)
+            # What the preview has counted was accepted, or the run would have ended there.
+            if not self._options.overwrite and (replacement := self._overwrites.new_replacement(change)):
+                raise CommandError(f"The backfill would replace {replacement}. {self._overwrite_advice()}", 1)
             if undo:
                 undo.add(change)
 
@@ -330,17 +336,6 @@ class TableBackfill:
             raise
         finally:
             self._on_progress(NO_STATUS)
-
-    def _warn_of_new_overwrites(self, change: GuardedChange, *, needs_consent: bool) -> None:
-        """Warn of what the sample did not show, or stop if the user has to agree first."""
-        with self._overwrites_lock:
-            if not (warnings := self._overwrites.new_warnings(change)):
-                return
-            if needs_consent:
-                raise CommandError(f"{warnings[0]} The check before the first write did not show that.", 1)
-            self._overwrites.add(change)
-            for each in warnings:
-                self._warn(each)
 
     def _plan(self, item: Item) -> ItemOutcome:
         """Return the outcome that the item will have if its write, if any, succeeds."""

@@ -28,7 +28,7 @@ class TemplateTransform:
     `definition` identifies it in a checkpoint. The constructor raises CommandError.
 
     `constants` are the assignments of --set-json. With `if_missing`, each attribute that an item lacks is set on its
-    own. `advice` ends a message about the templates' inputs, and `warnings` are about the constants.
+    own. `advice` ends a message about the templates' inputs.
     """
 
     def __init__(self, assignments: Sequence[str], constants: Sequence[str] = (), *, if_missing: bool = False) -> None:
@@ -39,7 +39,6 @@ class TemplateTransform:
         self._templates: dict[str, ValueTemplate] = {}
         self._constants: Item = {}
         self.advice = ""
-        self.warnings: list[str] = []
         for assignment in assignments:
             name, text = self._split("--set", assignment, "NAME=TEMPLATE", "Sort={Status}#{Date}")
             advice = _USE_SET_JSON if _JSON_OBJECT.search(text) else ""
@@ -53,9 +52,9 @@ class TemplateTransform:
             self._constants[name] = _constant(assignment, text)
             value = parse_exact(text)
             if not _is_typed(value) and _has_typed_member(value):
-                self.warnings.append(
-                    f"Warning: a value within {name!r} looks like DynamoDB JSON, but the value around it is plain, so "
-                    'it is stored as a map; give all values a type, as in {"M": {"a": {"N": "1"}}}, or none.'
+                raise CommandError(
+                    f"A value within {name!r} looks like DynamoDB JSON, but the value around it is plain; "
+                    'give all values a type, as in {"M": {"a": {"N": "1"}}}, or none.'
                 )
         self.inputs = {name for template in self._templates.values() for name in template.inputs}
         self.strings = {name for name, each in self._templates.items() if not each.is_copy}

@@ -39,6 +39,7 @@ class UndoOptions(NamedTuple):
     whole_items: bool = False
     is_moved: bool = False
     is_dry_run: bool = False
+    each_attribute: bool = False
 
 
 @dataclass
@@ -88,6 +89,8 @@ class BackfillUndo:
     ) -> None:
         self._stop = stop
         self._writers = limits.writers
+        self._has_single_region_writes = limits.single_region_writes
+        self._whole_items = options.whole_items
         self._options = options
         self._on_progress = on_progress
         self._target = DescribedTable(client, limits.table)
@@ -106,7 +109,9 @@ class BackfillUndo:
             self._check_subject(file.header.subject)
             self._index = UndoIndex(file)
             with closing(self._index):
-                self._warn_of_risks(file, is_function=file.header.is_function)
+                self._check_risks(file)
+                # A function's attributes may belong together, as a value and its version do.
+                self._whole_items |= file.header.is_function and not self._options.each_attribute
                 try:
                     self._pass.run(self._visit, self._writers, self._report_status)
                     self._target.verify()
@@ -127,19 +132,16 @@ class BackfillUndo:
             advice = f" If {here.endpoint} is its new address, pass --moved." if is_same_table else ""
             raise CommandError(f"The undo file {self._options.path} is for {difference}.{advice}")
 
-    def _warn_of_risks(self, file: UndoFile, *, is_function: bool) -> None:
+    def _check_risks(self, file: UndoFile) -> None:
         if file.has_cut_line:
             self._warn(
                 f"The last line of {file.path} is cut, and is ignored. After a kill or a full disk, its change was "
                 "never sent. If the file is an incomplete copy, run the command again with the original."
             )
-        if is_function and self._index.has_joint_changes and not self._options.whole_items:
-            self._warn(
-                "Warning: the function changed several attributes of an item, and each is restored on its own. "
-                "If they belong together, as a value and its version do, pass --whole-items."
-            )
-        for each in self._target.warnings:
-            self._warn(each)
+        if risk := self._target.risk(self._has_single_region_writes):
+            if not self._options.is_dry_run:
+                raise CommandError(f"{risk} Nothing was written.", 1)
+            self._warn(risk)
 
     def _pages(self, _segment: int, _segments: int, _after: Item | None, items_max: int) -> Iterator[dict[str, Any]]:
         """Yield the file's keys in the form of Scan pages."""
@@ -152,7 +154,7 @@ class BackfillUndo:
 
         An `ItemRestoration` is false if none of the item's recorded writes was applied.
         """
-        restoration = ItemRestoration(self._index.records_of(key), whole_item=self._options.whole_items)
+        restoration = ItemRestoration(self._index.records_of(key), whole_item=self._whole_items)
         return partial(self._restore, key, restoration) if restoration else ItemOutcome("unchanged")
 
     def _restore(self, key: Item, restoration: ItemRestoration) -> ItemOutcome:

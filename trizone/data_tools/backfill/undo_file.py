@@ -184,12 +184,11 @@ class UndoIndex:
     """Finds the records of each item, for one thread at a time. Its methods raise CommandError.
 
     The constructor verifies the whole file. The index is a temporary SQLite database, so that memory does not grow with
-    the file, and it holds only hashes of keys. `has_joint_changes` is set if a write changed several attributes.
+    the file, and it holds only hashes of keys.
     """
 
     def __init__(self, file: UndoFile) -> None:
         self._file = file
-        self.has_joint_changes = False
         self._database = sqlite3.connect("", check_same_thread=False)
         try:
             with self._reporting():
@@ -220,7 +219,6 @@ class UndoIndex:
 
     def _rows(self) -> Iterator[tuple[bytes, int, int]]:
         for record, start, length in self._file.records():
-            self.has_joint_changes |= len(record.old.keys() | record.new.keys()) > 1
             yield _hash(record.key), start, length
 
     @contextmanager

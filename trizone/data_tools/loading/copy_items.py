@@ -3,6 +3,7 @@
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import closing
 from typing import Any
 
 import orjson
@@ -11,8 +12,9 @@ from trizone.api.bulk_put import BulkWrite, put_of
 from trizone.data_tools.loading.copy_checkpoint import ItemCounts, TableProgress
 from trizone.data_tools.loading.copy_destination import CopyDestination
 from trizone.data_tools.loading.loading import CONNECTIONS, BatchedWrite, batches_of
+from trizone.data_tools.loading.seen_keys import SeenKeys
 from trizone.dynamo.definition.spec import TableSpec
-from trizone.dynamo.errors import ApiError, suppress_api_errors
+from trizone.dynamo.errors import ApiError, suppress_api_errors, validation
 from trizone.dynamo.expiry import expires_at, is_expired, needle_of
 from trizone.dynamo.keys import validate_index_keys
 from trizone.dynamo.values import canonical_item
@@ -51,11 +53,11 @@ class ItemCopy:
     def run(self, pages: Iterator[dict[str, Any]], on_page: Callable[[], None]) -> None:
         """Write the pages, and call `on_page` after each is in the progress. A failure closes the client."""
         page = next(pages, None)
-        with ThreadPoolExecutor(CONNECTIONS) as pool:
+        with ThreadPoolExecutor(CONNECTIONS) as pool, closing(SeenKeys()) as seen:
             try:
                 while page is not None:
                     self._destination.check_identity(self._progress.destination_id)
-                    sent, counts = self._send(page["Items"], pool)
+                    sent, counts = self._send(page["Items"], pool, seen)
                     try:
                         following = next(pages, None)
                     except CommandError:  # the source has failed, but the page that was sent can still be checkpointed
@@ -67,7 +69,9 @@ class ItemCopy:
                 self._client.close()
                 raise
 
-    def _send(self, items: list[Any], pool: ThreadPoolExecutor) -> tuple[list[Future[bool | None]], ItemCounts]:
+    def _send(
+        self, items: list[Any], pool: ThreadPoolExecutor, seen: SeenKeys
+    ) -> tuple[list[Future[bool | None]], ItemCounts]:
         """Start the writes of a page. A result is true for an item that was there already."""
         counts = ItemCounts()
         puts: list[BulkWrite] = []
@@ -82,6 +86,11 @@ class ItemCopy:
                 else:
                     counts.refused += 1
                     self._report_refused(item, error)
+                continue
+            key = orjson.dumps([item[name] for name in self._table.keys.attributes])
+            if seen.collides(self._name, put.key, key):  # an emulator may keep both 1 and 1.0
+                counts.refused += 1
+                self._report_refused(item, validation("Another item has the same key in another spelling"))
                 continue
             puts.append(put)
             expiry = expires_at(put.item, self._ttl_attribute, needle) or 0

@@ -50,6 +50,8 @@ class CopySource(EndpointClient):
         self._now = now
         self._bucket = SharedBucket(read_units, sleep, now) if read_units else None
         self._lacking: set[str] = set()  # the operations that the source does not implement
+        self.has_withheld = False
+        """Whether the source has refused to show a table's tags or time to live, although it has such things."""
 
     def names(self) -> list[str]:
         """Return the names of all tables."""
@@ -104,6 +106,8 @@ class CopySource(EndpointClient):
             if error.kind.startswith(("UnknownOperation", "HttpError", "InternalFailure")):
                 self._lacking.add(operation)
                 name = "any table"
+            elif error.kind.startswith("AccessDenied"):
+                self.has_withheld = True
             self._on_progress(ProgressEvent("warning", f"The {what} of {name} cannot be copied. {error}"))
             return []
 

@@ -112,7 +112,7 @@ class _Copy:
             self._on_progress(ProgressEvent("step", f"Copied {items} into {name} ({done + 1} of {len(plans)})."))
             self._report(name, progress)
         saved.finish()
-        return self._is_complete
+        return self._is_complete and not self._source.has_withheld
 
     def _plans(self) -> list[_TablePlan]:
         """Read the schemas from the source, and check that each copy may be written."""

@@ -56,6 +56,9 @@ def add_import_flags(load: argparse.ArgumentParser) -> None:
     )
     load.add_argument("--append", action="store_true", help="write to a table that has items; equal keys are replaced")
     load.add_argument(
+        "--keep-last", action="store_true", help="accept that of different rows with one key, the last wins"
+    )
+    load.add_argument(
         "--format",
         choices=_FORMATS,
         metavar="FORMAT",
@@ -64,6 +67,13 @@ def add_import_flags(load: argparse.ArgumentParser) -> None:
     )
     load.add_argument(
         "--delimiter", type=_delimiter, default="", help="split CSV at this character, or at tab (default: detected)"
+    )
+    load.add_argument(
+        "--header",
+        type=_header,
+        default=(),
+        metavar="NAME,NAME",
+        help="name the columns of CSV that has no header (default: the file's header)",
     )
     load.add_argument(
         "--number",
@@ -115,6 +125,13 @@ def _delimiter(text: str) -> str:
     if len(text) > 1 or text in ('"', "\r", "\n"):
         raise argparse.ArgumentTypeError(f"{text!r} is not a delimiter, such as ; or tab")
     return text
+
+
+def _header(text: str) -> tuple[str, ...]:
+    names = tuple(name.strip() for name in text.split(","))
+    if not all(names) or len(set(names)) < len(names):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a list of distinct names, such as id,town")
+    return names
 
 
 def _encoding(text: str) -> str:

@@ -9,20 +9,25 @@ to another table. A file's *home* is the route of those rows that name no table.
 a `request` if it must be sent by itself, as an update or a conditional write must.
 """
 
+from collections import Counter
 from collections.abc import Iterator
+from contextlib import ExitStack, closing
 from dataclasses import replace
-from itertools import chain, islice, pairwise
+from itertools import chain, islice
 from pathlib import Path
 from typing import Final
 
-from trizone.api.bulk_put import put_of
+import orjson
+
+from trizone.api.bulk_put import BulkWrite, put_of
 from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.data_tools.loading.archives import unpacked
 from trizone.data_tools.loading.loading import ROUND_WRITES, BatchedWrite, SingleWrite, write_items
 from trizone.data_tools.loading.options import ImportedTable, ImportOptions, ImportReporter, ImportResult
 from trizone.data_tools.loading.reading import content_of, file_rows
 from trizone.data_tools.loading.schema import check_same_table, create_table, table_id, warn_of_omitted
-from trizone.data_tools.loading.sources import FORCED, Source, find_source, natural_order
+from trizone.data_tools.loading.seen_keys import SeenKeys
+from trizone.data_tools.loading.sources import FORCED, Source, find_source
 from trizone.data_tools.loading.survey import FileSurvey
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.values import canonical_value
@@ -37,17 +42,26 @@ from trizone.toolkit.terminal.text import counted
 
 MESSAGE_LENGTH_MAX: Final = 1_000
 SAMPLE_LENGTH: Final = 60
+COLLISIONS_NAMED: Final = 5
+"""So many colliding rows of each table are named, and the others counted."""
 
 
 def import_path(
-    client: RouterClient, path: Path, options: ImportOptions, on_progress: ProgressCallback
+    client: RouterClient,
+    path: Path,
+    options: ImportOptions,
+    on_progress: ProgressCallback,
+    seen: SeenKeys | None = None,
 ) -> ImportResult:
-    """Import the good rows of a file, folder or archive, and report the others. Raises CommandError and ApiError."""
+    """Import the good rows of a file, folder or archive, and report the others. Raises CommandError and ApiError.
+
+    `seen` has the rows of earlier imports that this one must not replace unnoticed.
+    """
     if options.sort_key and (not options.key or options.key[0] == options.sort_key[0]):
         raise CommandError("--sort-key needs --key, with another attribute.")
     reporter = ImportReporter(on_progress)
     try:
-        with unpacked(path, reporter.warn) as content:
+        with unpacked(path, reporter.warn_incomplete) as content, ExitStack() as held:
             reporter.archive = (str(content), str(path))
             source = find_source(content, options.name, FORCED.get(options.format or ""), options.schema, reporter)
             for kind in {kind for _, kind in source.files}:
@@ -55,7 +69,7 @@ def import_path(
                     raise CommandError(needs_extra(*missing))
             for flag in options.unused_by({kind for _, kind in source.files}):
                 reporter.warn(f"{flag} is not used, because it is for another format than that of {path}.")
-            return _Import(client, source, options).run()
+            return _Import(client, source, options, seen or held.enter_context(closing(SeenKeys()))).run()
     except OSError as error:
         raise CommandError(f"{error.filename or path} cannot be read: {error.strerror or error}.") from None
     except CommandError as error:
@@ -68,7 +82,7 @@ def import_path(
 class _Import:
     """Reads the files once more after the survey, and writes their rows."""
 
-    def __init__(self, client: RouterClient, source: Source, options: ImportOptions) -> None:
+    def __init__(self, client: RouterClient, source: Source, options: ImportOptions, seen: SeenKeys) -> None:
         self._client = client
         self._source = source
         self._options = options
@@ -83,12 +97,10 @@ class _Import:
             name: ImportedTable(name, len(source.files if source.counts else each.found.files), not each.exists)
             for name, each in self._targets.items()
         }
-        self._changed = set(self._targets) if source.incremental else set()
-        """Tables in which a later row is meant to replace an earlier one."""
+        self._seen = seen
+        self._collisions = Counter[str]()
         self._cursors: dict[str, tuple[Path, str]] = {}
         """For saved API responses, by route: a file, and its member that announces another page, if any."""
-        self._times: dict[str, str] = {}
-        """The time of the previous stream record, by route."""
         self._has_bad_rows = False
         self._done_bytes = 0
         self._total_bytes = max(1, sum(path.stat().st_size for path, _ in source.files))
@@ -107,36 +119,30 @@ class _Import:
                 warn_of_omitted(target.name, target.schema, self._reporter.on_progress)
         checked = self._to_same_tables(chain(first, writes))
         write_items(self._client, list(self._targets), checked, self._reporter.on_progress)
-        if self._changed and not self._source.counts:
-            self._warn_of_file_order()
-        self._warn_of_missing_pages()
-        self._check_filled_tables()
-        return ImportResult(list(self._counts.values()), self._reporter.complete)
+        for name in self._counts:
+            check_same_table(self._client, name, self._ids[name])
+        self._report_gaps()
+        return ImportResult(list(self._counts.values()), self._reporter.complete, self._reporter.problem)
 
-    def _warn_of_file_order(self) -> None:
-        """Warn once if files were applied out of numeric order, such as batch10 before batch2."""
-        for (path, _), (later, _) in pairwise(self._source.files):
-            if natural_order(path) > natural_order(later):
-                self._reporter.warn(f"{path}: it is applied before {later.name}; to change that, add leading zeros")
-                break
-
-    def _warn_of_missing_pages(self) -> None:
+    def _report_gaps(self) -> None:
+        """Report what the tables lack although each row was written."""
+        report = self._reporter.warn_incomplete
         for path, member in self._cursors.values():
             if member:
-                self._reporter.warn(
-                    f"{path}: the response has a {member}, so it is incomplete: later pages are missing"
-                )
-
-    def _check_filled_tables(self) -> None:
-        """Check that no table was recreated, and warn if rows with the same key have replaced each other."""
-        for name, counts in self._counts.items():
-            check_same_table(self._client, name, self._ids[name])
-            items = self._client.call("DescribeTable", TableName=name)["Table"]["ItemCount"]
-            if items < counts.rows and name not in self._changed and not self._targets[name].schema.ttl_attribute:
-                which = f" {name}" if len(self._counts) > 1 else ""
-                self._reporter.warn(
-                    f"The table{which} has {counted(items, 'item')}: of the rows with the same key, it keeps the last."
-                )
+                advice = "add them, or remove that member"
+                report(f"{path}: the response has a {member}, so later pages are missing; {advice}")
+        for name, count in self._collisions.items():
+            report(
+                f"The table {name} lacks {counted(count, 'row')} that a different row with the same key has replaced. "
+                "Choose a --key and --sort-key that tell them apart, or add --keep-last."
+            )
+        for name, target in self._targets.items():
+            if self._source.lacks_full_export and not (target.exists and self._options.append):
+                advice = "import a full export first, and then these with --append"
+                report(f"There is no full export, so {name} has only the changed items; {advice}.")
+            if not target.exists and target.schema.specified_ttl and not target.schema.ttl_attribute:
+                advice = "to let items expire, call it TimeToLiveDescription and set TimeToLiveStatus to ENABLED"
+                report(f"{self._source.schema}: its TimeToLiveSpecification is not applied to {name}; {advice}")
 
     def _to_same_tables(self, writes: Iterator[BatchedWrite | SingleWrite]) -> Iterator[BatchedWrite | SingleWrite]:
         """Yield the writes. Requests only name their table, so check once per round that it was not recreated."""
@@ -210,9 +216,7 @@ class _Import:
                 is_left_out = route in self._routes and self._routes[route] is None
                 if is_left_out and not may_be_any_table:
                     continue
-                if write := self._write(path, row, route):
-                    if row.time:
-                        self._check_time(row, route, findings)
+                if write := self._write(path, row, route, findings):
                     if needs_sample and (sample := _first_non_ascii(row.item)):
                         needs_sample = False
                         sentence = self._reporter.with_archive_path(f"{path}:{row.line} was read as {sample!r}.")
@@ -221,14 +225,8 @@ class _Import:
             self._done_bytes += path.stat().st_size
             self._report(path, count, findings, home)
 
-    def _check_time(self, row: FileRow, route: str, findings: Findings) -> None:
-        if row.time < self._times.get(route, ""):
-            advice = "so an item may keep an outdated state; sort the records by ApproximateCreationDateTime"
-            findings.note("time", row.line, f"The record is older than the one before it, {advice}")
-        self._times[route] = row.time
-
-    def _write(self, path: Path, row: FileRow, route: str) -> BatchedWrite | SingleWrite | None:
-        """Count a row and return its write, or report it as bad and return None."""
+    def _write(self, path: Path, row: FileRow, route: str, findings: Findings) -> BatchedWrite | SingleWrite | None:
+        """Count a row and return its write. Return None for a bad row, which it reports, and for an outdated change."""
         name = self._name_for(route)
         if not name and not row.error:
             row.error = f"The row is for {route or 'no table'}, unlike the file's first rows; import it by itself"
@@ -245,10 +243,11 @@ class _Import:
             return None
         counts = self._counts[name]
         counts.rows += 1
+        self._check_key(path, row, name, put, findings)
+        if row.time and self._seen.is_outdated(name, put.key, row.time):
+            return None
         if row.deleted and not self._source.incremental:
             counts.deletes += 1
-        if row.deleted or row.request or row.replaces:
-            self._changed.add(name)
         if row.request is None:
             return BatchedWrite(name, put, row.deleted)
 
@@ -262,6 +261,22 @@ class _Import:
         operation, body = row.request
         return SingleWrite(operation, body | {"TableName": name}, refused)
 
+    def _check_key(self, path: Path, row: FileRow, name: str, put: BulkWrite, findings: Findings) -> None:
+        """Report a row that replaces a different one, unless it is a change of that very item."""
+        keys = self._tables[name].keys.attributes
+        if row.key_names and set(row.key_names) != set(keys):
+            problem = f"The change is for the key {', '.join(row.key_names)[:500]}, which {name} does not have"
+            findings.note_loss("key", row.line, f"{problem}, so items may be missing or outdated; use that key")
+        if row.deleted or row.request or row.key_names or row.time:
+            self._seen.forget(name, put.key)
+        elif self._seen.collides(name, put.key, put.item) and not self._options.keep_last:
+            self._collisions[name] += 1
+            if self._collisions[name] <= COLLISIONS_NAMED:
+                key = orjson.dumps({each: row.item[each] for each in keys}).decode()[:MESSAGE_LENGTH_MAX]
+                self._reporter.warn_incomplete(
+                    f"{path}:{row.line}: The row replaces a different one with the key {key}"
+                )
+
     def _name_for(self, route: str) -> str:
         target = self._routes.get(route)
         return target.name if target else ""
@@ -274,10 +289,15 @@ class _Import:
 
     def _report(self, path: Path, count: int, findings: Findings, home: str) -> None:
         """Report the findings in a file of `count` rows."""
-        for line, text in findings.notes.values():
-            self._reporter.warn(f"{path}:{line}: {text}" if line else f"{path}: {text}")
+        for kind, (line, text) in findings.notes.items():
+            report = self._reporter.warn_incomplete if kind in findings.losses else self._reporter.warn
+            report(f"{path}:{line}: {text}" if line else f"{path}: {text}")
         for name in findings.definitions.keys() - self._survey.tables.keys() - {""}:
-            self._reporter.warn(f"{path}: the definition of {name} is ignored after so many items; put it first")
+            problem = f"the definition of {name} is ignored after so many items"
+            self._reporter.warn_incomplete(f"{path}: {problem}; put it first")
+        if findings.late_table not in ("", self._name_for(home)) and not self._options.name:
+            problem = f"its items are not in {findings.late_table[:255]}, because that name comes after so many of them"
+            self._reporter.warn_incomplete(f"{path}: {problem}; put TableName first, or add --name")
         # Once any file holds a table's last page, its pages count as complete.
         has_last_page = home in self._cursors and not self._cursors[home][1]
         if findings.cursor is not None and not has_last_page:

@@ -11,6 +11,7 @@ DIALECTS: Final = ("aws-console", "tagged-json", "lists")
 """The values of --format that choose another reading of CSV or JSON."""
 _FORMATS_OF_OPTIONS: Final = {
     "delimiter": {"CSV"},
+    "header": {"CSV"},
     "sheet": {"XLSX"},
     "encoding": {"CSV", "DYNAMODB_JSON", "ION"},
     **{name: {"CSV", "XLSX"} for name in ("number", "boolean", "json", "thousands", "trim", "skip_totals")},
@@ -27,8 +28,10 @@ class ImportOptions:
     key: tuple[str, str] | None = None
     sort_key: tuple[str, str] | None = None
     append: bool = False
+    keep_last: bool = False
     format: str | None = None
     delimiter: str = ""
+    header: tuple[str, ...] = ()
     number: tuple[str, ...] = ()
     boolean: tuple[str, ...] = ()
     json: tuple[str, ...] = ()
@@ -73,10 +76,11 @@ class ImportedTable:
 
 @dataclass(frozen=True)
 class ImportResult:
-    """The outcome of an import. It is not `complete` if a table may differ from the files; a warning then says why."""
+    """The outcome of an import. It is not `complete` if a table may differ from the files; `problem` first says why."""
 
     tables: list[ImportedTable]
     complete: bool
+    problem: str = ""
 
 
 @dataclass
@@ -85,6 +89,7 @@ class ImportReporter:
 
     on_progress: ProgressCallback
     complete: bool = True
+    problem: str = ""
     archive: tuple[str, str] = ("", "")
     """The temporary folder into which an archive is unpacked, and the archive's path."""
 
@@ -96,6 +101,7 @@ class ImportReporter:
         """Report why a table may differ from what the files mean."""
         self.warn(text)
         self.complete = False
+        self.problem = self.problem or self.with_archive_path(text)[:2_000]
 
     def with_archive_path(self, text: str) -> str:
         """Return the text with the archive's path in place of the temporary folder, which the user does not know."""

@@ -6,6 +6,7 @@ from pathlib import Path
 
 from trizone.data_tools.loading.options import DIALECTS, ImportOptions
 from trizone.dynamo.table import ScalarType
+from trizone.formats.json_items import BUFFERS_DIALECT
 from trizone.formats.reader import read_rows
 from trizone.formats.rows import FileError, FileRow, Findings, Format, ReadOptions
 from trizone.formats.signatures import START_BYTES, FileSignature, is_text, signature_of
@@ -29,11 +30,12 @@ def file_rows(
         format=kind,
         compression=compression_of(file.peek(4)),
         delimiter=options.delimiter,
+        header=options.header,
         types=dict(types),
         keys=keys,
         encoding=options.encoding,
         lenient=True,
-        dialect=options.format if options.format in DIALECTS else "",
+        dialect=options.format if options.format in (*DIALECTS, BUFFERS_DIALECT) else "",
         numbers=options.number,
         booleans=options.boolean,
         json_columns=options.json,

@@ -10,6 +10,7 @@ written to the tables since, so they can no longer be deleted safely. `DONE_FILE
 
 import shlex
 from collections.abc import Collection, Mapping, Sequence
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
@@ -24,12 +25,15 @@ from trizone.data_tools.loading.archives import ARCHIVE
 from trizone.data_tools.loading.flags import parse_flags
 from trizone.data_tools.loading.importing import import_path
 from trizone.data_tools.loading.loading import HasItemsError, has_items
-from trizone.data_tools.loading.options import ImportedTable, ImportOptions
+from trizone.data_tools.loading.options import ImportOptions
 from trizone.data_tools.loading.seed_files import BEGUN_FILE, DONE_FILE, SERVED_FILE
-from trizone.data_tools.loading.sources import FORMATS, natural_order
+from trizone.data_tools.loading.seen_keys import SeenKeys
+from trizone.data_tools.loading.sources import FORMATS, may_have_rows, natural_order
 from trizone.data_tools.loading.survey import MissingKeyError
 from trizone.dynamo.errors import ApiError, suppress_api_errors
 from trizone.errors import CommandError
+from trizone.formats.json_items import BUFFERS_DIALECT
+from trizone.formats.rows import SeedFile
 from trizone.toolkit.client.dynamo_client import RetryCallback
 from trizone.toolkit.client.router_client import RouterClient, client_error
 from trizone.toolkit.client.target import Endpoint
@@ -37,8 +41,8 @@ from trizone.toolkit.local.data_directory import write_json
 from trizone.toolkit.terminal.progress import ProgressCallback, ProgressEvent
 from trizone.toolkit.terminal.text import printable
 
-type SeedFiles = Sequence[tuple[str, Path]]
-"""The seed of a project: pairs of a table's name and a JSON file that fills it."""
+type SeedFiles = Sequence[SeedFile]
+"""The seed of a project."""
 
 ONE_TABLE: Final = ("table.json", "schema.json", "manifest-summary.json", "AWSDynamoDB")
 """A folder with one of these is a table's dump, unless something else in it defines a table."""
@@ -133,75 +137,72 @@ def seed_cluster(
     client.kept = () if append else filled
     client.save()
     served.unlink(missing_ok=True)
-    load_seed(client, files or seed, on_progress)
+    load_seed(client, files or seed, on_progress, append=True)  # the client guards the tables with items
     write_json(data / DONE_FILE, {"seed": str(seed.absolute())})
     sync_directory(data)
     begun.unlink()
 
 
-def load_seed(client: RouterClient, seed: Path | SeedFiles, on_progress: ProgressCallback) -> None:
-    """Load a seed, whether or not its tables have items. Raises CommandError, which names the file."""
+def load_seed(
+    client: RouterClient, seed: Path | SeedFiles, on_progress: ProgressCallback, *, append: bool = False
+) -> None:
+    """Load a seed. Raises CommandError, which names the file.
+
+    A project's tables may have items only with `append`. A folder is loaded whether or not its tables have items.
+    """
     if not isinstance(seed, Path):
-        if not isinstance(client, SeedClient):  # a SeedClient writes to tables with items only with --append
-            for name in dict(seed):
-                with suppress_api_errors("ResourceNotFoundException", "AccessDeniedException", "ValidationException"):
-                    if has_items(client, name):
-                        warning = f"The table {name} has items; the seed replaces those with its keys."
-                        on_progress(ProgressEvent("warning", warning))
+        for name in () if append else dict.fromkeys(each.table for each in seed):
+            with suppress_api_errors("ResourceNotFoundException", "ValidationException"):
+                if has_items(client, name):
+                    advice = "add --append to write the seed over them"
+                    raise HasItemsError(f"The table {name} already has items, so no seed was loaded; {advice}.", code=1)
         _load_parts(client, seed, on_progress)
         return
     try:
-        parts = _parts_of(seed, on_progress)
+        parts = _parts_of(seed)
     except OSError as error:
         raise CommandError(printable(f"The seed {error.filename} cannot be read: {error.strerror}.")) from None
     if not parts:
         raise CommandError(f"The seed {seed} has no files that can be imported.")
-    _load_parts(client, [("", part) for part in parts], on_progress)
+    _load_parts(client, [SeedFile("", part) for part in parts], on_progress)
 
 
 def _load_parts(client: RouterClient, parts: SeedFiles, on_progress: ProgressCallback) -> None:
     """Import each part, into its table if that has a name. An error ends the seed, and names the parts after it."""
-    filled: dict[str, Path] = {}
-    for at, (name, part) in enumerate(parts):
-        try:
-            tables = _load_part(client, part, on_progress, name)
-        except CommandError as error:
-            later = [str(each) for _, each in parts[at + 1 :]]
-            if not later:
-                raise
-            more = f" and {len(later) - NAMED_MAX} more" if len(later) > NAMED_MAX else ""
-            left = f"The seed ends here, without {', '.join(later[:NAMED_MAX])}{more}."
-            raise CommandError(printable(f"{str(error).rstrip('. ')}. {left}")) from None
-        if name:  # the template has chosen this table on purpose
-            continue
-        for table in tables:
-            if not table.rows:
-                continue
-            first = filled.setdefault(table.name, part)
-            if first != part:
-                warning = f"{first.name} and {part.name} both fill {table.name}; of rows with one key, the later wins."
-                on_progress(ProgressEvent("warning", warning))
+    with closing(SeenKeys()) as seen:
+        for at, part in enumerate(parts):
+            try:
+                _load_part(client, part, seen, on_progress)
+            except CommandError as error:
+                later = [str(each.path) for each in parts[at + 1 :]]
+                if not later:
+                    raise
+                more = f" and {len(later) - NAMED_MAX} more" if len(later) > NAMED_MAX else ""
+                left = f"The seed ends here, without {', '.join(later[:NAMED_MAX])}{more}."
+                raise CommandError(printable(f"{str(error).rstrip('. ')}. {left}"), error.code) from None
 
 
-def _load_part(client: RouterClient, part: Path, on_progress: ProgressCallback, table: str = "") -> list[ImportedTable]:
+def _load_part(client: RouterClient, file: SeedFile, seen: SeenKeys, on_progress: ProgressCallback) -> None:
     """Import one file or folder. A seed has no command line, so a warning or error says where its flags go.
 
-    A project's file for a `table` has the format of its plugin, and needs no flags.
+    A project's file names its table, and is read as its plugin would read it.
     """
+    table, part, has_buffers = file
     advice = f"A seed takes the options for {part.name} from a file {part.name}{SUFFIX} beside it."
-    first_warning = ""
+    has_warned = False
 
     def watch(event: ProgressEvent) -> None:
-        nonlocal first_warning
-        if event.kind == "warning":
-            first_warning = first_warning or event.text[:2_000]
+        nonlocal has_warned
+        has_warned |= event.kind == "warning"
         on_progress(event)
 
     try:
         options = _options_of(part)
         if table:
-            options = replace(options, name=table, format=options.format or "json")
-        result = import_path(client, part, options, watch)
+            options = replace(
+                options, name=table, format=options.format or (BUFFERS_DIALECT if has_buffers else "json")
+            )
+        result = import_path(client, part, options, watch, seen)
     except (CommandError, ApiError) as error:
         cause = str(client_error(error) if isinstance(error, ApiError) else error)
         if isinstance(error, MissingKeyError) and table:
@@ -211,18 +212,18 @@ def _load_part(client: RouterClient, part: Path, on_progress: ProgressCallback, 
                 f" In a seed, {part.name} fills the table of exactly that name: put its CreateTable request into "
                 f"a JSON file beside it, or its options into {part.name}{SUFFIX}."
             )
-        elif isinstance(error, CommandError) and not isinstance(error, HasItemsError) and not table:
+        elif isinstance(error, CommandError) and not isinstance(error, HasItemsError):
             cause += f" {advice}"
-        raise CommandError(printable(f"{part}: {cause}")) from None
-    if first_warning and not table:
+        code = error.code if isinstance(error, CommandError) else 2
+        raise CommandError(printable(f"{part}: {cause}"), code) from None
+    if has_warned:
         on_progress(ProgressEvent("warning", advice))
     for each in result.tables:
         for line in each.summary():
             on_progress(ProgressEvent("step", line))
     if not result.complete:  # a test suite loads a folder without showing warnings
-        cause = "Only its valid items are imported." if table else first_warning
-        raise CommandError(printable(f"{part} is not completely valid. {cause}"))
-    return result.tables
+        cause = "The warnings name what is missing." if table else result.problem
+        raise CommandError(printable(f"{part} is not completely loaded. {cause}"), code=1)
 
 
 def _options_of(part: Path) -> ImportOptions:
@@ -242,7 +243,7 @@ def _options_of(part: Path) -> ImportOptions:
     return replace(options, append=True, schema=options.schema and file.parent / options.schema)
 
 
-def _parts_of(seed: Path, on_progress: ProgressCallback) -> list[Path]:
+def _parts_of(seed: Path) -> list[Path]:
     """Return the files and folders to import: first those that define tables, and each group in the order of names."""
     if is_file(seed):
         return [seed]
@@ -255,7 +256,9 @@ def _parts_of(seed: Path, on_progress: ProgressCallback) -> list[Path]:
     if any(path.name in ONE_TABLE for path in entries) and all(path.name in ONE_TABLE for path in defining):
         return [seed]
     for path in sorted(set(entries) - set(parts)):
-        on_progress(ProgressEvent("warning", f"{path}: skipped, because its extension is not that of a format"))
+        if is_file(path) and may_have_rows(path):
+            advice = "give it the extension of its format, or move it out of the seed"
+            raise CommandError(printable(f"The seed cannot load {path}; {advice}."), code=1)
     return list(dict.fromkeys([*defining, *parts]))
 
 

@@ -22,8 +22,10 @@ from trizone.data_tools.loading.options import DIALECTS, ImportReporter
 from trizone.data_tools.loading.reading import content_of, damage_in
 from trizone.data_tools.loading.schema import SCHEMA_FILE
 from trizone.errors import CommandError
+from trizone.formats.json_items import BUFFERS_DIALECT
 from trizone.formats.manifests import FILES, NAME_LETTERS, SUMMARY, data_files
 from trizone.formats.rows import Format
+from trizone.formats.signatures import CLI_YAML
 from trizone.toolkit.terminal.progress import ProgressEvent
 
 FORMATS: Final[dict[str, Format]] = {
@@ -37,7 +39,11 @@ FORMATS: Final[dict[str, Format]] = {
     "xlsm": "XLSX",
 }
 """The format for each file extension."""
-FORCED: Final[dict[str, Format]] = FORMATS | dict(zip(DIALECTS, ("CSV", "DYNAMODB_JSON", "DYNAMODB_JSON"), strict=True))
+FORCED: Final[dict[str, Format]] = {
+    **FORMATS,
+    **dict(zip(DIALECTS, ("CSV", "DYNAMODB_JSON", "DYNAMODB_JSON"), strict=True)),
+    BUFFERS_DIALECT: "DYNAMODB_JSON",
+}
 """The format for each value of --format."""
 DUMP_SCHEMA: Final = "schema.json"
 PIPELINE_MANIFEST: Final = "manifest"
@@ -49,6 +55,12 @@ _MANIFESTS: Final = (FILES, "manifest-files.md5", "manifest-summary.md5")
 _MD5: Final = re.compile(rb"[A-Za-z0-9+/]{22}==|[0-9a-f]{32}")
 _EXPORTED_NAME: Final = re.compile(rf"\b[a-z2-7]{{{2 * NAME_LETTERS}}}\b")
 """Matches the generated name of an export's data file."""
+_COMPANION: Final = re.compile(
+    r"(readme|licen[cs]e|notice|changelog)(\.txt)?|makefile|dockerfile|thumbs\.db|desktop\.ini|_success"
+    r"|.*\.(md|rst|html|pdf|png|jpe?g|svg|md5|sha\d+|crc|log|options|sh|bat|ps1|py|[cm]?js|ts|toml|ya?ml|tf)",
+    re.IGNORECASE,
+)
+"""Matches the names of documents, scripts, settings and checksums, which often lie beside data."""
 
 
 @dataclass
@@ -63,6 +75,7 @@ class Source:
     schema: Path | None
     files: list[tuple[Path, Format]] = field(default_factory=list)
     incremental: bool = False
+    lacks_full_export: bool = False
     counts: dict[Path, int] = field(default_factory=dict)
 
 
@@ -136,6 +149,8 @@ def _chosen_files(
             raise CommandError(f"The export {folder} is unfinished: it has no {SUMMARY}.")
         if folder in written:
             reporter.warn_incomplete(f"{folder}: skipped, because its {SUMMARY} is missing")
+        elif folder > max(summaries):  # an export's name begins with its time
+            reporter.warn_incomplete(f"{folder}: the newest export is unfinished; wait for it, or delete it")
         else:
             reporter.warn(f"{folder}: skipped, because the export is unfinished")
     if summaries:
@@ -197,16 +212,27 @@ def _text_format_of(path: Path) -> Format | None:
 
 
 def _add_files(source: Source, files: list[Path], format_of: Callable[[Path], Format | None]) -> None:
-    """Add the files to which `format_of` gives a format, and warn of the others."""
+    """Add the files to which `format_of` gives a format, and report the others that may have rows."""
     for file in files:
         if kind := format_of(file):
             source.files.append((file, kind))
-        elif cause := content_of(file).cause:
-            source.reporter.warn(f"{file}: skipped, because it is {cause}")
-        elif _format_of(file) or content_of(file).format or ARCHIVE.fullmatch(file.name):
-            source.reporter.warn(f"{file}: skipped, because of its extension; import it by itself")
-        elif file.name != "_SUCCESS" and _is_intact(file, source.reporter):
-            source.reporter.warn(f"{file}: skipped, because its format is unknown")
+        elif may_have_rows(file) and _is_intact(file, source.reporter):
+            source.reporter.warn_incomplete(f"{file}: skipped, because {_why_skipped(file)}")
+
+
+def may_have_rows(path: Path) -> bool:
+    """Return whether skipping a file may lose rows: it is neither empty, nor a document, script or template."""
+    if _COMPANION.fullmatch(path.name):
+        return content_of(path) is CLI_YAML
+    return path.stat().st_size > 0
+
+
+def _why_skipped(path: Path) -> str:
+    if cause := content_of(path).cause:
+        return f"it is {cause}"
+    if _format_of(path) or content_of(path).format or ARCHIVE.fullmatch(path.name):
+        return "of its extension; import it by itself, or move it out of the folder"
+    return "its format is unknown; give it the extension of its format, or move it out of the folder"
 
 
 def _is_pipeline_manifest(path: Path) -> bool:
@@ -261,11 +287,15 @@ def _exports(
         listed = _add_export(source, base_folder / FILES, base_folder / "data", base)
         _add_unlisted(source, base_folder / "data", listed)
     else:
-        source.reporter.warn(f"{root}: there is no full export, so only the changed items are imported")
+        source.lacks_full_export = True
     for folder, each in sorted(summaries.items(), key=lambda each: each[1].export_from_time):
-        if each.export_to_time > reached and each.table_id == base.table_id:
+        if each.export_to_time > reached and each.table_id != base.table_id:
+            problem = "it is of another table with this name; import it with a full export of that table"
+            source.reporter.warn_incomplete(f"{folder}: skipped, because {problem}")
+        elif each.export_to_time > reached:
             if reached and reached < each.export_from_time:
-                source.reporter.warn(f"{folder}: no export has the changes from {reached} to {each.export_from_time}")
+                problem = f"no export has the changes from {reached} to {each.export_from_time}"
+                source.reporter.warn_incomplete(f"{folder}: {problem}; export that period")
             elif each.export_from_time < reached:  # it has no line for an item that was added and deleted within it
                 source.reporter.warn_incomplete(
                     f"{folder}: it begins at {each.export_from_time}, before the export that ends at {reached}, so "

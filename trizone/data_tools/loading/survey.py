@@ -91,15 +91,11 @@ class FileSurvey:
         self._given = read_schema(source.schema) if source.schema and not self._wanted else None
         """The schema in the schema file, unless --key overrides it."""
         self._given_name = self._given.name if self._given else ""
-        if self._given and self._given.specified_ttl:  # applying it would delete items that such imports have kept
-            advice = "to let items expire, run aws dynamodb update-time-to-live"
-            source.reporter.warn(f"{source.schema}: its TimeToLiveSpecification is ignored; {advice}")
         self._default = self._given_name or source.name
         self.keys = tuple(self._wanted) or self._known_keys()
         self.tables: dict[str, TableInFiles] = defaultdict(TableInFiles)
         self.homes: dict[Path, str] = {}
         self._first_error = ""
-        self._has_writes = False
         self._defined_in: dict[Path, list[str]] = defaultdict(list)
         """The tables that files without rows define, by folder."""
         self._read_files()
@@ -117,9 +113,7 @@ class FileSurvey:
         self._warn_of_strays([path for path, found in unnamed.items() if found and found.types])
         if "" in self.tables and not self.tables[""].types and len(self.tables) > 1:
             del self.tables[""]  # only empty or broken files, which are reported with their rows
-        # Files of write requests are applied in numeric order, batch2 before batch10. Files of plain items keep the
-        # alphabetical order that they have always had.
-        if self._has_writes and not source.counts:
+        if not source.counts:  # batch2 is applied before batch10
             source.files.sort(key=lambda each: natural_order(each[0]))
 
     def targets(self) -> dict[str, TableToFill | None]:
@@ -196,7 +190,6 @@ class FileSurvey:
                 unnamed.sample(row, self.keys, kind)
                 if unnamed.rows >= SAMPLE_ROWS and not has_names:
                     break
-        self._has_writes |= findings.has_writes
         for name, definition in findings.definitions.items():
             self._define(path, name, definition, is_alone=not has_names and not unnamed.rows)
         if len(findings.definitions) == 1:

@@ -125,7 +125,14 @@ def _chosen_sheet(
         name = doubted  # no sheet has a clear header, so read the doubtful one again from its start
         records, _, _ = _from_header(new_sheet().records(sheets[name].path), options)
     if advice and not wanted:
-        findings.note("sheet", 0, f"Only the sheet {name!r} is imported{advice}")
+        notes = dict(findings.notes)
+        later = (
+            _from_header(new_sheet().records(sheets[each].path), options) for each in names[names.index(name) + 1 :]
+        )
+        has_more = any(found is not None and not is_doubtful for found, is_doubtful, _ in later)
+        findings.notes = notes
+        note = findings.note_loss if has_more else findings.note
+        note("sheet", 0, f"Only the sheet {name!r} is imported{advice}")
     return records or iter(())
 
 

@@ -135,6 +135,8 @@ class StackTemplate:
         self.withheld: dict[str, str] = {}
         self.unread: dict[str, str] = {}
         self.unresolved_triggers: dict[str, str] = {}
+        self.lacking: list[str] = []
+        """Those warnings which say that tables may be missing. Trizone's commands do not deploy with them."""
         self._warnings = dict.fromkeys(document.warnings)
         self._notes: dict[str, str | None] = {}  # the results of `_reason_to_skip`, by logical id
         self._omitted_policies: dict[str, UnknownValueError] = {}  # by logical id, as the next
@@ -227,6 +229,12 @@ class StackTemplate:
         if len(self._warnings) < MAX_WARNINGS:
             self._warnings[str(self._document.locate(TemplateError(reason, path)))] = None
 
+    def _warn_of_lack(self, reason: str, logical_id: str) -> None:
+        path = ("Resources", logical_id)
+        self._warn(reason, path)
+        if len(self.lacking) < MAX_WARNINGS:
+            self.lacking.append(str(self._document.locate(TemplateError(reason, path))))
+
     def _check_sections(self) -> None:
         data = self._document.data
         if not isinstance(data, dict):
@@ -264,6 +272,7 @@ class StackTemplate:
             for error in loops.passed_over:
                 self._warn(f"The loop is left out. {error.reason}", error.path)
             self._notes.clear()  # forget what was decided while the loops were not expanded yet
+            self.lacking.clear()
         data = expand_sam(data, self._evaluator.work)
         self._evaluator.template = data
         if len(data["Resources"]) > MAX_RESOURCES:
@@ -334,7 +343,7 @@ class StackTemplate:
             return ""
         advice = f"Give the parameter {logical_id} the path of its file, or an empty value to do without it."
         self.unread[logical_id] = note = f"The nested stack is not read. {reason} {advice}"
-        self._warn(note, ("Resources", logical_id))
+        self._warn_of_lack(note, logical_id)
         return note
 
     def _reason_to_withhold(self, logical_id: str) -> str | None:
@@ -348,10 +357,11 @@ class StackTemplate:
                 return None
             self._names.foreign_tables[logical_id] = (str(name), existing)
             note = f"The table {name} exists outside this stack; if no other stack owns it, deploy with --adopt-tables."
+            self._warn(f"The resource is skipped. {note}", ("Resources", logical_id))
         except UnknownValueError as error:
             note = error.reason
+            self._warn_of_lack(f"The resource cannot be deployed. {note}", logical_id)
         self.withheld[logical_id] = note
-        self._warn(f"The resource is skipped. {note}", ("Resources", logical_id))
         return note
 
     def _refers_to(self, logical_id: str, member: str) -> list[str]:

@@ -108,7 +108,7 @@ class ScheduledBackup:
             if not created.lacking:
                 raise CommandError(problem, code=1)
             self._on_progress(ProgressEvent("warning", problem))
-        if created.lacking:
+        if created.lacking or created.warning:
             raise PartialBackupError(created)
 
     async def _expect_retry(self, name: str) -> None:

@@ -287,6 +287,9 @@ class ArchiveCheck:
         if lacking := await self._lacks.tables(entry):
             self._report.lacking[entry.full_name] = lacking
             parts.append(False)
+        if copy.lacks_stacks:
+            self._report.warnings.append(f"the backup {entry.name} lacks the stacks")
+            parts.append(False)
         await self._check_stacks(entry.key, copy)
         return Finding(entry.root, "cluster backup", "", entry.name, entry.full_name, _moment(copy), _all(parts))
 

@@ -14,6 +14,8 @@ BYTES_MAX: Final = 256 << 20
 """The limit on the total size of all files but the summary, before compression."""
 NAME_LENGTH_MAX: Final = 60
 REASON_LENGTH_MAX: Final = 500
+NO_METRICS: Final = "A cluster in one process has none."
+NO_REPORT: Final = "A process of this role does not tell it."
 
 
 @dataclass(frozen=True, order=True)
@@ -23,6 +25,11 @@ class MissingPart:
     source: str
     part: str
     reason: str
+
+    @property
+    def is_expected(self) -> bool:
+        """Whether the source never has this part, so that a bundle is complete without it."""
+        return self.reason in (NO_METRICS, NO_REPORT)
 
 
 @dataclass(frozen=True)

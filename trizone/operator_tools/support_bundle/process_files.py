@@ -10,7 +10,7 @@ from typing import Final
 
 from trizone.cluster.process_report import METRICS_BYTES_MAX, ProcessReport, cut_metrics
 from trizone.operator_tools.support_bundle.attempts import NoAnswer
-from trizone.operator_tools.support_bundle.contents import BundleContents, ProcessSummary
+from trizone.operator_tools.support_bundle.contents import NO_METRICS, BundleContents, ProcessSummary
 from trizone.toolkit.local.data_directory import ProcessRecord
 
 _SUPPORTED_LEVEL: Final = re.compile(r"^trizone_supported_feature_level (\d{1,9})\.0$", re.MULTILINE)
@@ -49,7 +49,7 @@ def _add_report(contents: BundleContents, folder: str, report: ProcessReport) ->
     if report.metrics:
         contents.add(folder, "metrics.txt", report.metrics.encode())
     else:
-        contents.lacks(folder, "metrics", "A cluster in one process has none.")
+        contents.lacks(folder, "metrics", NO_METRICS)
     if report.are_metrics_cut:
         contents.lacks(folder, "metrics", _CUT)
 

@@ -26,7 +26,7 @@ from trizone.cluster.wire.common_pb2 import CatalogUpdate
 from trizone.errors import UnreachableError
 from trizone.operator_tools.support_bundle import sources
 from trizone.operator_tools.support_bundle.attempts import NoAnswer, attempt, in_thread
-from trizone.operator_tools.support_bundle.contents import BundleContents
+from trizone.operator_tools.support_bundle.contents import NO_REPORT, BundleContents
 from trizone.operator_tools.support_bundle.process_files import ProcessAnswers, add_process
 from trizone.operator_tools.support_bundle.public_status import public_events, public_findings, public_status
 from trizone.toolkit.client.cluster_client import ClusterClient
@@ -189,7 +189,7 @@ class RegionCollector:
     async def _report(self, process: ProcessRecord) -> ProcessReport:
         """Call a process with the operator's credentials, or else through the endpoint."""
         if process.role not in METHODS:
-            raise UnreachableError(f"A {process.role} does not tell it.")
+            raise UnreachableError(NO_REPORT)
         timeout_s = self._source_timeout_s
         if self._transport is None:
             return await in_thread(lambda: sources.report_through(self._client.router, timeout_s, process.address))

@@ -2,12 +2,12 @@
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
-from pathlib import Path
 from typing import Any, Final
 
 import orjson
 
 from trizone.errors import RefusedError
+from trizone.formats.rows import SeedFile
 from trizone.formats.templates.errors import TemplateError
 from trizone.formats.templates.files.loading import LoadedTemplate
 from trizone.toolkit.terminal.text import printable
@@ -46,7 +46,8 @@ class ProposedChanges:
     `loss` is a sentence on what it deletes, or "" if none of that can have items. `at_risk` names those that can.
     Two projects may have the same default stack name. `is_foreign` says that the stack appears to be another
     project's, and `takeover` is a warning if the plan could also harm that project, or else "".
-    `seeds` are files of items, by their tables.
+    `seeds` are files of items, by their tables. `lacking` has a sentence for each part of the project whose tables
+    cannot be deployed.
     """
 
     name: str
@@ -59,13 +60,19 @@ class ProposedChanges:
     loss: str
     at_risk: list[str]
     takeover: str = ""
-    seeds: tuple[tuple[str, Path], ...] = ()
+    seeds: tuple[SeedFile, ...] = ()
     is_foreign: bool = False
+    lacking: tuple[str, ...] = ()
+
+    @property
+    def errors(self) -> list[str]:
+        """The reasons why the plan cannot be applied."""
+        return [each.error for each in self.changes if each.error] or [*self.lacking]
 
     def check(self) -> None:
-        """Raise RefusedError if applying the plan must fail."""
-        if errors := [printable(each.error) for each in self.changes if each.error]:
-            raise RefusedError("\n".join(errors))
+        """Raise RefusedError if applying the plan must fail, or would leave out tables."""
+        if errors := self.errors:
+            raise RefusedError("\n".join(map(printable, errors)))
 
 
 def as_foreign(plan: ProposedChanges, *, is_irreversible: bool) -> ProposedChanges:
@@ -90,9 +97,11 @@ def located(error: Mapping[str, Any], loaded: LoadedTemplate) -> str:
 def proposal_of(described: Members, loaded: LoadedTemplate) -> ProposedChanges:
     """Return the plan for a response of DescribeChangeSet."""
     warnings = [*loaded.document.warnings]
-    found = [each for each in described.get("Warnings") or () if not any(map(_repeats(each), warnings))]
+    lacking = described.get("Lacking") or []
+    found = [each for each in described.get("Warnings") or () if not any(map(_repeats(each), [*warnings, *lacking]))]
     if "\n" not in loaded.body:  # the template was sent as one line, so the router's line numbers are not the file's
         found = [each.removeprefix("line 1: ") for each in found]
+        lacking = [each.removeprefix("line 1: ") for each in lacking]
     warnings += found
     if loaded.seeds is None:  # the project has seeds, but they were not asked for; () means that it has none
         advice = "add --seed, which for up and run takes the same file as --stack"
@@ -111,6 +120,7 @@ def proposal_of(described: Members, loaded: LoadedTemplate) -> ProposedChanges:
         loss=printable(described.get("Loss", "")),
         at_risk=described.get("AtRisk") or [],
         seeds=loaded.seeds or (),
+        lacking=(*loaded.lacking, *lacking),
     )
 
 

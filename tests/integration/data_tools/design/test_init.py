@@ -9,6 +9,7 @@ from unittest.mock import Mock
 import pytest
 
 from tests.support.samples.designs import EXAMPLES
+from tests.support.samples.stacks import nested, table, template
 from trizone import Cluster
 from trizone.__main__ import main
 from trizone.data_tools.design.file.reading import prediction_of
@@ -109,6 +110,13 @@ def test_a_schema_gets_generated_keys(init, source):
 
 
 @pytest.mark.rotating
+def test_a_replaced_item_and_an_unread_nested_stack_make_the_design_incomplete(init):
+    assert "replaces that of line" in init(model([READER, READER | item(name="other")]), code=1)[1]
+    source = template(Own=table(), Db=nested("https://example.s3.amazonaws.com/db.json"))
+    assert "The nested stack is not read" in init(source, code=1)[1]
+    init(source, "--parameter", "Db=")
+
+
 def test_a_template_takes_parameters(init):
     assert "Stage" in init(TEMPLATE, code=2)[1]
     assert init(TEMPLATE, "--parameter", "Stage=dev")[0]["tables"] == {

@@ -48,7 +48,7 @@ def client(cluster):
 
 
 def words(cluster, table, *options):
-    change = () if "--set" in options else ("--transform", "cents.py:convert")
+    change = () if "--set" in options else ("--transform", "cents.py:convert", "--overwrite")
     return ["table", "backfill", table, *change, "--write-units", "5000", "--endpoint", cluster.endpoint, *options]
 
 
@@ -351,11 +351,14 @@ def test_tls_and_a_user_who_lacks_a_permission(monkeypatch, capsys):
         allow("DescribeTable", "Scan")
         client = boto3.client("dynamodb", "eu-west-1", None, True, "data/certs/ca.pem", endpoint, *root)
         table = priced_table(client, 10)
-        command = ["table", "backfill", table, "--transform", "cents.py:convert", "--write-units", "100"]
+        command = ["table", "backfill", table, "--transform", "cents.py:convert", "--overwrite", "--write-units", "100"]
         assert main(command) == 1
         assert "Set AWS_ACCESS_KEY_ID" in capsys.readouterr().err
         monkeypatch.setenv("AWS_ACCESS_KEY_ID", app[0])
         monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", app[1])
+        assert main(["table", "describe", table]) == 1
+        described, error = capsys.readouterr()
+        assert (table in described, "lacks the time to live and the tags" in error) == (True, True)
         assert main([*command, "--dry-run"]) == 0
         assert main(command) == 1
         assert (capsys.readouterr().err.count("not authorized"), files()) == (1, [])

@@ -1,4 +1,4 @@
-"""The warnings, the question and the undo of `trizone table backfill`, against a cluster."""
+"""The guards and the undo of `trizone table backfill`, against a cluster."""
 
 import io
 import os
@@ -48,6 +48,11 @@ def words(cluster, action, table, *options):
 @pytest.fixture
 def change(cluster):
     return lambda table, *options: main(words(cluster, "backfill", table, "--segments", "1", *options))
+
+
+@pytest.fixture
+def overwrite(change):
+    return lambda table, *options: change(table, "--overwrite", *options)
 
 
 @pytest.fixture
@@ -107,7 +112,7 @@ def test_missing_values_are_filled_and_the_applications_are_kept(client, change,
 
 
 @pytest.mark.parametrize("options", [["--set", "price=0"], ["--transform", "zero.py:f"]])
-def test_warnings_come_before_the_first_write(client, change, capsys, before_writes, options):
+def test_values_are_replaced_only_with_the_option(client, change, capsys, before_writes, options):
     table, seen = priced_table(client, 2), []
     Path("zero.py").write_text("def f(item): return item | {'price': '0'}")
     assert change(table, *options, "--dry-run", *UNDO) == 0
@@ -116,33 +121,33 @@ def test_warnings_come_before_the_first_write(client, change, capsys, before_wri
     assert "from N to S" in planned.err
     assert "replaced in them: 2, of which 2 with another type." in planned.out
     assert not Path("undo.jsonl").exists()
+    assert "Add --overwrite" in planned.err
+    assert (change(table, *options, *UNDO), items(client, table), files()) == (1, prices(2), [])
+    assert ("Add --overwrite" in capsys.readouterr().err, Path("undo.jsonl").exists()) == (True, False)
     before_writes(lambda _: seen.append(capsys.readouterr().err))
-    assert change(table, *options, "--writers", "1") == 0
-    assert seen == [planned.err, ""]
+    assert change(table, *options, "--overwrite", "--writers", "1") == 0
+    assert ["from N to S" in each for each in seen] == [True, False]
     assert "Values replaced: 2, of which 2 with another type." in capsys.readouterr().out
     assert items(client, table)[1] == {"price": {"S": "0"}}
 
 
-def test_a_value_beyond_the_sample_is_warned_of_or_asked_about(client, change, capsys, monkeypatch, before_writes):
+def test_a_value_beyond_the_sample_stops_the_run_before_its_write(client, change, capsys, monkeypatch):
     monkeypatch.setattr(run, "SAMPLE_ITEMS", 1)
-    table, seen = priced_table(client, 4), []
+    table = priced_table(client, 4)
     *_, last = numbers_in(client, table)
     put(client, table, last, points=950)
     assert change(table, "--set-json", "points=0", "--ask") == 1
     assert (sum("points" in each for each in items(client, table).values()), files()) == (1, [])
-    Path("zero.py").write_text("def f(item): return item | {'points': 0}")
-    assert change(table, "--transform", "zero.py:f", "--ask", "--sample", "1") == 1
-    assert "did not show that" in capsys.readouterr().err
+    assert change(table, "--set-json", "points=0") == 1
+    assert "would replace 'points' in {" in capsys.readouterr().err
     assert numbers_in(client, table, "points")[last] == 950
-    before_writes(lambda request: request["Key"] == key(last) and seen.append(capsys.readouterr().err))
-    assert change(table, "--set-json", "points=0", "--restart") == 0
-    assert "items were checked" in seen[0]
-    assert "replaces values of 'points' in {" in seen[0]
+    assert change(table, "--set-json", "points=0", "--overwrite") == 0
+    assert set(numbers_in(client, table, "points").values()) == {0}
 
 
 @pytest.mark.rotating_repeats
 @pytest.mark.parametrize(
-    ("options", "answer", "code"), [(["--ask"], b"yes\n", 0), (["--ask"], b"", 1), ([], b"no\n", 0)]
+    ("options", "answer", "code"), [(["--ask"], b"yes\n", 0), (["--ask"], b"", 1), ([], b"yes\n", 1)]
 )
 def test_the_question(client, change, capsys, monkeypatch, options, answer, code):
     table = priced_table(client, 1)
@@ -151,6 +156,12 @@ def test_the_question(client, change, capsys, monkeypatch, options, answer, code
     assert change(table, "--set-json", "price=9", *options) == code
     assert ("Type yes" in capsys.readouterr().err) == bool(options)
     assert numbers_in(client, table) == {0: 1 if code else 9}
+
+
+def test_a_value_that_the_application_writes_meanwhile_is_not_replaced(client, change, before_writes):
+    table = priced_table(client, 1)
+    before_writes(lambda _: put(client, table, 0, points=5))
+    assert (change(table, "--set-json", "points=0"), numbers_in(client, table, "points")) == (1, {0: 5})
 
 
 @pytest.mark.parametrize(
@@ -178,13 +189,12 @@ def test_an_undo_restores_what_the_application_has_not_changed(client, change, u
     put(client, table, 1, cost=2, other=8)
     client.delete_item(TableName=table, Key=key(2))
     before = items(client, table)
-    assert (undo(table, "--dry-run"), items(client, table)) == (0, before)
+    assert (undo(table, "--dry-run", "--each-attribute"), items(client, table)) == (0, before)
     shown = capsys.readouterr()
     assert "7 values to restore in 4 items" in shown.out
-    assert "pass --whole-items" in shown.err
-    assert (undo(table, "--whole-items"), items(client, table)[0]) == (0, before[0])
+    assert (undo(table), items(client, table)[0]) == (1, before[0])
     assert "6 values restored in 3 items; 1 value changed since and kept; 1 value left" in capsys.readouterr().out
-    assert undo(table) == 0
+    assert undo(table, "--whole-items") == undo(table, "--each-attribute") == 0
     assert "3 items already as before; 1 item deleted since." in capsys.readouterr().out
     expected = {each: prices(5)[each] for each in (0, 1, 3, 4)}
     expected[0]["cost"], expected[1]["other"] = {"N": "77"}, {"N": "8"}
@@ -203,14 +213,14 @@ def test_writes_that_race_with_the_backfill_or_the_undo_survive(client, change, 
     assert numbers_in(client, table, "points") == {0: 3, 1: 8, 3: 0}
 
 
-def test_each_record_is_durable_before_its_write(client, change, monkeypatch, before_writes):
+def test_each_record_is_durable_before_its_write(client, overwrite, monkeypatch, before_writes):
     def sync(descriptor):
         durable.append(os.pread(descriptor, 1 << 20, 0).decode())
 
     table, durable, found = priced_table(client, 20), [], []
     monkeypatch.setattr(undo_file, "sync_data", sync)
     before_writes(lambda request: found.append(f'"key":{{"id":{{"N":"{request["Key"]["id"]["N"]}"}}}}' in durable[-1]))
-    assert (change(table, "--set-json", "price=0", *UNDO), found) == (0, [True] * 20)
+    assert (overwrite(table, "--set-json", "price=0", *UNDO), found) == (0, [True] * 20)
 
 
 def test_a_stopped_backfill_and_a_stopped_undo_go_on(cluster, client, change, undo, capsys, before_writes):
@@ -219,7 +229,7 @@ def test_a_stopped_backfill_and_a_stopped_undo_go_on(cluster, client, change, un
         if len(sent) == 4:
             raise KeyboardInterrupt
 
-    table, sent, options = priced_table(client, 8), [], ("--set-json", "price=0", "--writers", "1")
+    table, sent, options = priced_table(client, 8), [], ("--set-json", "price=0", "--overwrite", "--writers", "1")
     before_writes(interrupt_the_fourth)
     assert change(table, *options, *UNDO) == 130
     for wrong in ([], ["--undo-file", "other.jsonl"], ["--undo-file", f"{table}.backfill.new"]):
@@ -236,9 +246,9 @@ def test_a_stopped_backfill_and_a_stopped_undo_go_on(cluster, client, change, un
     assert (undo(table), items(client, table)) == (0, prices(8))
 
 
-def test_an_undo_refuses_another_table_and_a_damaged_file(cluster, client, change, undo, capsys):
+def test_an_undo_refuses_another_table_and_a_damaged_file(cluster, client, overwrite, undo, capsys):
     table, other = priced_table(client, 3), priced_table(client, 3)
-    assert change(table, "--set-json", "price=0", *UNDO) == change(other, "--set-json", "price=0") == 0
+    assert overwrite(table, "--set-json", "price=0", *UNDO) == overwrite(other, "--set-json", "price=0") == 0
     elsewhere = ("--endpoint", cluster.endpoint.replace("127.0.0.1", "localhost"))
     assert (undo(other), undo(other, "--moved"), undo(table, *elsewhere)) == (2, 2, 2)
     assert capsys.readouterr().err.count("pass --moved") == 1
@@ -279,7 +289,9 @@ def test_a_full_disk_and_kills_lose_no_old_value(cluster, client, undo):
         return sum(map(bool, numbers_in(client, table, "version").values()))
 
     table = priced_table(client, 400)
-    command = trizone_command(*words(cluster, "backfill", table, "--transform", "cents.py:convert", *UNDO))
+    command = trizone_command(
+        *words(cluster, "backfill", table, "--transform", "cents.py:convert", "--overwrite", *UNDO)
+    )
     full = subprocess.run(
         command,
         capture_output=True,
@@ -307,21 +319,22 @@ def test_a_full_disk_and_kills_lose_no_old_value(cluster, client, undo):
 
 @pytest.mark.extended_once
 @pytest.mark.parametrize("is_legacy", [False, True])
-def test_an_eventual_global_table_gets_a_warning(capsys, is_legacy):
+def test_an_eventual_global_table_needs_the_promise_of_one_writing_region(capsys, is_legacy):
     stream = {"StreamSpecification": {"StreamEnabled": True, "StreamViewType": "NEW_AND_OLD_IMAGES"}}
     with Cluster(other_regions=["eu-west-1"]) as cluster:
         table = priced_table(client := cluster.client(), 0, **stream)
         command = words(cluster, "backfill", table, "--if-missing", "--set", "tier=basic")
-        assert (main([*command, "--ask"]), capsys.readouterr().err) == (0, "")
+        assert (main(command), capsys.readouterr().err) == (0, "")
         if is_legacy:
             group = [{"RegionName": each} for each in ("us-east-1", "eu-west-1")]
             client.create_global_table(GlobalTableName=table, ReplicationGroup=group)
         else:
             client.update_table(TableName=table, ReplicaUpdates=[{"Create": {"RegionName": "eu-west-1"}}])
         put(client, table, 0, price=1)
-        assert (main([*command, "--dry-run"]), main([*command, "--ask"]), items(client, table)) == (0, 1, prices(1))
-        assert main([*command, *UNDO]) == main(words(cluster, "undo-backfill", table, "undo.jsonl")) == 0
-        assert capsys.readouterr().err.count("any of its attributes in eu-west-1") == 4
+        assert (main([*command, "--dry-run"]), main(command), items(client, table)) == (0, 1, prices(1))
+        undoing, promise = words(cluster, "undo-backfill", table, "undo.jsonl"), "--single-region-writes"
+        assert [main([*command, *UNDO, promise]), main(undoing), main([*undoing, promise])] == [0, 1, 0]
+        assert capsys.readouterr().err.count("any of its attributes in eu-west-1") == 3
 
 
 def test_items_without_an_input_get_their_other_attributes_and_are_named(sides):
@@ -335,7 +348,7 @@ def test_items_without_an_input_get_their_other_attributes_and_are_named(sides):
     for text in ('{"a":1}', '{"a": {"b": 1}}'):
         assert run("--set", f"T={text}") == 2
         assert "use --set-json" in sides.err
-    assert run("--set-json", 'X={"m":{"N":"1"}}', "--dry-run") == 0
+    assert run("--set-json", 'X={"m":{"N":"1"}}') == 2
     assert "looks like DynamoDB JSON" in sides.err
     for options in (["--dry-run"], []):
         assert run("--if-missing", "--set-json", "Points=0", "--set", "Email={Mail}", *options) == 0

@@ -66,7 +66,17 @@ def test_renewed_credentials_of_a_profile_are_picked_up(sides, command):
         assert sides.copy("--from-profile", "work") == 0
         assert sides.destination.items() == orders(15)
     else:
-        options = ["--set-json", "total=7", "--write-units", "5000", "--segments", "1", "--profile", "work"]
+        options = [
+            "--set-json",
+            "total=7",
+            "--overwrite",
+            "--write-units",
+            "5000",
+            "--segments",
+            "1",
+            "--profile",
+            "work",
+        ]
         assert sides.run("table", "backfill", "orders", *options, "--endpoint", sides.source.url) == 0
         assert sides.source.items() == orders(15, total="7")
     assert sides.source.last_headers["x-amz-security-token"] == "new"

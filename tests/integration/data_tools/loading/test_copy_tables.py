@@ -205,6 +205,23 @@ def test_a_table_that_cannot_be_read_does_not_stop_the_others(sides, status, cod
     assert sides.destination.names() == ["orders"]
 
 
+def test_a_time_to_live_that_the_source_withholds_is_missing(sides):
+    sides.source.create("orders", orders(2))
+    sides.source.before["DescribeTimeToLive"] = on_calls([1], Refusal("AccessDeniedException"))
+    assert (sides.copy(), "time to live of orders" in sides.err, sides.destination.items()) == (1, True, orders(2))
+
+
+def test_two_spellings_of_one_key_are_named(sides):
+    def add_twin(response):
+        response["Items"].append({"id": {"N": "1.0"}})
+
+    sides.source.create(
+        "orders", [{"id": {"N": "1"}}], AttributeDefinitions=[{"AttributeName": "id", "AttributeType": "N"}]
+    )
+    sides.source.after["Scan"] = add_twin
+    assert (sides.copy(), '{"id":{"N":"1.0"}}' in sides.err) == (1, True)
+
+
 def test_an_arn_of_another_account_names_the_source(sides):
     def take_arn(request):
         request["TableName"] = "other" if ":2222" in request["TableName"] else "orders"

@@ -78,13 +78,19 @@ def test_wrong_options_end_the_start(seed, name, text, cause):
         Cluster(seed=seed).start()
 
 
-def test_two_parts_for_one_table_are_named(seed):
+def test_a_part_replaces_a_different_row_of_another_only_with_the_option(seed):
     (seed / "orders.csv").write_text("id,total\na,1\n")
     lines = []
     with Cluster() as cluster:
-        load_seed(RouterClient(parse_endpoint(cluster.endpoint)), seed, lambda event: lines.append(event.text))
-    assert "orders and orders.csv both fill orders" in lines[-1]
-    assert any("orders.csv.options" in line for line in lines)  # for the warning that names --number
+        client = RouterClient(parse_endpoint(cluster.endpoint))
+        with pytest.raises(CommandError, match=r"orders\.csv:2: The row replaces a different one"):
+            load_seed(client, seed, lambda event: lines.append(event.text))
+        assert any("orders.csv.options" in line for line in lines)
+        (seed / "orders.csv.options").write_text("--keep-last")
+        load_seed(client, seed, print)
+        (seed / "users.txt").write_text("id\nu\n")
+        with pytest.raises(CommandError, match=r"cannot load .*users\.txt"):
+            load_seed(client, seed, print)
 
 
 @pytest.mark.slow

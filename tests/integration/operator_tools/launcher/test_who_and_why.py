@@ -41,6 +41,7 @@ def logged(data, *words):
 
 def kept(*options):
     shown = called("requests", "--json", *options)
+    assert shown.returncode == ("did not answer" in shown.stderr), shown.stderr
     return [json.loads(line) for line in shown.stdout.splitlines()], shown.stderr
 
 

@@ -35,9 +35,9 @@ class Bundle:
         return [text for text in texts if any(text.encode() in form for form in forms)]
 
 
-def collected(folder: Path, *options: str, code: int = 0, run=called) -> Bundle:
-    """Run the command, which must end with `code`."""
+def collected(folder: Path, *options: str, code: int | None = 0, run=called) -> Bundle:
+    """Run the command, which must end with `code`, if that is given."""
     path = folder / f"{uuid.uuid4()}.tar.gz"
     done = run("support-bundle", "--output", str(path), *options)
-    assert done.returncode == code, done.stderr
+    assert code in (None, done.returncode), done.stderr
     return Bundle(path)

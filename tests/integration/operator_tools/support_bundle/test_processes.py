@@ -127,7 +127,7 @@ def test_everything_is_there_but_secrets_and_items(data, tmp_path, kind):
 def test_without_an_admins_key_the_routers_give_only_what_is_open(data, tmp_path, monkeypatch):
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "planted-wrong-secret")
     monkeypatch.setenv("AWS_SESSION_TOKEN", "planted-session-token")
-    bundle = collected(tmp_path, *target(data, "us-east-1a-1"))
+    bundle = collected(tmp_path, *target(data, "us-east-1a-1"), code=1)
     assert {source for source, _ in bundle.missing} == {"us-east-1", *ROUTERS}
     assert "us-east-1/requests.json" not in bundle.files
     assert "an admin's key" in bundle.missing["router-1", "version and settings"]
@@ -140,7 +140,7 @@ def test_a_routers_settings_supply_the_admins_key_unless_the_environment_has_one
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "unknown")
     monkeypatch.setenv("AWS_SESSION_TOKEN", "unknown")
     monkeypatch.delenv("AWS_CA_BUNDLE", raising=False)
-    assert ("router-2", "version and settings") in collected(tmp_path, *target(data, "router-1")).missing
+    assert ("router-2", "version and settings") in collected(tmp_path, *target(data, "router-1"), code=1).missing
     monkeypatch.delenv("AWS_ACCESS_KEY_ID")
     bundle = collected(tmp_path, *target(data, "router-1"))
     assert bundle.missing == {}
@@ -166,7 +166,7 @@ def test_a_router_is_reached_at_the_address_that_it_advertises(data, tmp_path):
     with subprocess.Popen(trizone_command("router", *target(data, "router-1")), env=os.environ | settings) as router:
         try:
             assert eventually(addresses, step=0.5) == [f"localhost:{port}"]
-            eventually(lambda: "added" in collected(tmp_path, *target(data, "router-1")).answered())
+            eventually(lambda: "added" in collected(tmp_path, *target(data, "router-1"), code=None).answered())
         finally:
             router.terminate()
     eventually(lambda: not addresses(), step=0.5)
@@ -196,7 +196,7 @@ def test_a_half_dead_cluster_gives_the_rest_in_time(data, tmp_path):
         bundles = {}
         for kind in ("data", "endpoint", "router-1"):
             started = time.monotonic()
-            bundles[kind] = collected(tmp_path, *target(data, kind), "--timeout", "12")
+            bundles[kind] = collected(tmp_path, *target(data, kind), "--timeout", "12", code=1)
             assert time.monotonic() - started < 12 + 3
     for bundle in bundles.values():
         assert bundle.answered() == {"router-1", "us-east-1c-1"}
@@ -217,7 +217,7 @@ def test_a_frozen_router_hides_no_other(tmp_path):
     with running("--port", "0", "--data", str(data), "--routers", "2") as up:
         up.endpoint()
         with broken(data, killed=[], frozen=["router-1"]):
-            bundle = collected(tmp_path, *target(data, "router-2"), "--timeout", "20")
+            bundle = collected(tmp_path, *target(data, "router-2"), "--timeout", "20", code=1)
     assert bundle.processes.keys() - bundle.answered() == {"router-1"}
     assert "us-east-1/requests.json" in bundle.files
     assert "router-1" in bundle.missing["us-east-1", "requests"]

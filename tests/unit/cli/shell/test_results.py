@@ -23,7 +23,8 @@ WRITERS = {
 
 
 @pytest.mark.parametrize("name", WRITERS)
-def test_no_control_character_gets_through_and_no_digit_is_lost(name, capsys):
+def test_no_control_character_gets_through_and_no_digit_is_lost(name, capsys, monkeypatch):
+    monkeypatch.setattr("sys.stdout.isatty", lambda: name == "csv")
     text = {"S": CONTROLS}
     nested = {"M": {CONTROLS: {"L": [text, {"SS": [CONTROLS]}]}}}
     WRITERS[name]([{CONTROLS: text, "nested": nested, "n": {"N": DIGITS}, "quoted": {"S": f"[{CONTROLS}"}}])
@@ -49,12 +50,13 @@ def test_csv_has_no_formula(formula, capsys):
     assert not [cell for cell in cells if cell.lstrip().startswith(("=", "+", "-", "@"))]
 
 
-def test_csv_has_the_columns_of_late_items_and_warns_of_escapes(capsys):
+def test_csv_has_the_columns_of_late_items_and_warns_of_escapes(capsys, monkeypatch):
+    monkeypatch.setattr("sys.stdout.isatty", lambda: True)
     results.write_csv([*[{"a": {"N": "1"}}] * 5_000, {"b": {"S": "x\x1b"}}])
     output, errors = capsys.readouterr()
     rows = list(csv.reader(io.StringIO(output.removeprefix("\ufeff"))))
     assert (rows[0], rows[1], rows[-1]) == (["a (N)", "b (S)"], ["1", ""], ["", "x\\u001b"])
-    assert "The JSON formats keep them" in errors
+    assert "A file or a pipe gets them exactly" in errors
 
 
 def test_csv_refuses_more_columns_than_a_spreadsheet_has(capsys):

@@ -3,7 +3,7 @@
 import errno
 import json
 import os
-from contextlib import closing
+from contextlib import closing, nullcontext
 from types import SimpleNamespace
 
 import pytest
@@ -13,7 +13,7 @@ from trizone.data_tools.backfill import described_table, undo_file
 from trizone.data_tools.backfill.changes import ChangePlanner, LackingInputError, ProposedItem
 from trizone.data_tools.backfill.checkpoint import BackfillSubject
 from trizone.data_tools.backfill.paced_table import PacedTable, WriteHooks
-from trizone.data_tools.backfill.risks import WARNINGS_MAX, OverwriteTally, eventual_regions, replication_warnings
+from trizone.data_tools.backfill.risks import WARNINGS_MAX, OverwriteTally, eventual_regions, replication_risk
 from trizone.data_tools.backfill.templates import TemplateTransform
 from trizone.data_tools.backfill.undo_file import UndoFile, UndoIndex
 from trizone.data_tools.backfill.undo_records import ItemRestoration, UndoRecord
@@ -45,7 +45,7 @@ def change_of(old, new, key=KEY):
         ("false", {"BOOL": False}),
         ("null", {"NULL": True}),
         ('"{a}=0"', {"S": "{a}=0"}),
-        ('[1, {"N": "2"}]', {"L": [{"N": "1"}, {"M": {"N": {"S": "2"}}}]}),
+        ('{"L": [{"N": "1"}, {"M": {"N": {"S": "2"}}}]}', {"L": [{"N": "1"}, {"M": {"N": {"S": "2"}}}]}),
         ("{}", {"M": {}}),
         ('{"N": "1", "S": "a"}', {"M": {"N": {"S": "1"}, "S": {"S": "a"}}}),
         ('{"N": "1"}', {"N": "1"}),
@@ -94,16 +94,17 @@ def test_each_missing_attribute_is_set_on_its_own():
     ("text", "count"),
     [('{"m": {"N": "1"}}', 1), ('[[{"S": "a"}]]', 1), ('{"M": {"m": {"N": "1"}}}', 0), ('{"m": 1}', 0)],
 )
-def test_typed_values_within_plain_ones_get_a_warning(text, count):
-    assert len(TemplateTransform([], [f"x={text}"]).warnings) == count
+def test_typed_values_within_plain_ones_are_refused(text, count):
+    with pytest.raises(CommandError, match="looks like DynamoDB JSON") if count else nullcontext():
+        TemplateTransform([], [f"x={text}"])
 
 
 def test_warnings_name_each_kind_once_and_are_bounded():
     tally, change = OverwriteTally(), change_of(numbers(a=1, b=1, c=1, d=1), numbers(a=2, d=1, e=1) | {"b": {"S": ""}})
-    assert len(tally.new_warnings(change)) == 4
+    assert tally.new_replacement(change) == """'a' in {"id":{"S":"k"}}"""
     tally.add(change)
+    assert tally.new_replacement(change) == ""
     tally.add(change_of(numbers(a=1), numbers(a=3)))
-    assert tally.new_warnings(change) == []
     assert [each.removeprefix("Warning: the backfill ") for each in tally.warnings(7)] == [
         """removes 'c' in 1 of 7 items checked, such as {"id":{"S":"k"}}.""",
         """replaces values of 'a' in 2 of 7 items checked, such as {"id":{"S":"k"}}.""",
@@ -125,7 +126,7 @@ def test_warnings_name_each_kind_once_and_are_bounded():
     ],
 )
 def test_only_eventual_replicas_elsewhere_get_a_warning(description, count):
-    assert len(replication_warnings(eventual_regions(description), "here")) == count
+    assert bool(replication_risk(eventual_regions(description), "here")) == count
 
 
 def step(old, new):

@@ -161,7 +161,7 @@ resources: {Resources: {Q: {Type: AWS::SQS::Queue}}}
 def test_seeds_are_chosen_by_category(tmp_path, section, start, parameters, tables):
     write(tmp_path, {"serverless.yml": SEEDED % (section, start, "one.json"), "one.json": [], "two.json": []})
     loaded = load(tmp_path, LoadOptions(seed=True, parameters=parameters))
-    assert ([table for table, _ in loaded.seeds], loaded.parameters) == (tables, {})
+    assert ([each.table for each in loaded.seeds], loaded.parameters) == (tables, {})
 
 
 @pytest.mark.parametrize(
@@ -181,11 +181,22 @@ def test_wrong_seeds_are_errors_only_if_they_are_asked_for(tmp_path, start, file
 
 
 def test_plugins_that_change_tables_are_named(tmp_path):
-    named = ["serverless-dynamodb-autoscaling", "serverless-plugin-additional-stacks", "serverless-dotenv-plugin"]
+    named = ["serverless-dynamodb-autoscaling", "serverless-dotenv-plugin"]
     others = ["serverless-dynamodb", "serverless-dynamodb-local", "serverless-offline-dynamodb-streams", "esbuild"]
+    write(tmp_path, {"serverless.json": {"service": "a", "plugins": named + others}})
+    assert [each.split()[2] for each in load(tmp_path).document.warnings] == named
+
+
+def test_the_tables_of_plugins_are_lacking_unless_they_are_left_out(tmp_path):
     constructs = {"data": {"type": "database/dynamodb-single-table"}, "jobs": {"type": "queue"}}
-    write(tmp_path, {"serverless.json": {"service": "a", "plugins": named + others, "constructs": constructs}})
-    assert [each.split()[2] for each in load(tmp_path).document.warnings] == [*named, "data"]
+    stacks = {"kept": "${file(kept.json)}", "files": {"Resources": {"B": {"Type": "AWS::S3::Bucket"}}}}
+    service = {"service": "a", "plugins": ["serverless-plugin-additional-stacks"], "constructs": constructs}
+    kept = {"Resources": {"T": {"Type": "AWS::DynamoDB::Table"}}}
+    write(tmp_path, {"serverless.json": service | {"custom": {"additionalStacks": stacks}}, "kept.json": kept})
+    construct, stack = load(tmp_path).lacking
+    assert ("construct data" in construct, "additional stack kept" in stack) == (True, True)
+    loaded = load(tmp_path, LoadOptions(parameters={"data": "", "kept": ""}))
+    assert (loaded.lacking, loaded.parameters) == ((), {})
 
 
 @pytest.mark.parametrize(
@@ -260,8 +271,8 @@ def test_an_override_that_the_template_lacks_is_dropped_and_named_without_its_va
 def test_a_seed_without_sources_is_named(tmp_path, entry):
     service = (SEEDED % ("dynamodb", "true", "")).replace("{table: b, sources: []}", entry)
     write(tmp_path, {"serverless.yml": service, "one.json": [], "two.json": []})
-    (warning,) = load(tmp_path, LoadOptions(seed=True)).document.warnings
-    assert "table b loads only files in `sources`" in warning
+    with pytest.raises(TemplateError, match="table b must list its files in `sources`"):
+        load(tmp_path, LoadOptions(seed=True))
 
 
 @pytest.mark.parametrize(

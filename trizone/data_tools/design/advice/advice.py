@@ -194,6 +194,8 @@ def _missed(seen: Observation) -> Iterator[str]:
         yield "A router was not watched all the time, so an unknown number of requests is missing."
     if seen.left_out:
         yield f"{seen.left_out:,} requests are left out: a report has {GROUPS_MAX} tables and {PATTERNS_MAX} patterns."
+    for name in sorted(seen.with_vector_indexes):
+        yield f"The advice leaves out the vector indexes of {name}."
 
 
 def _distinct(names: list[str]) -> list[str]:

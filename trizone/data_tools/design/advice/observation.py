@@ -62,6 +62,7 @@ class Observation:
         self.patterns: dict[PatternShape, PatternTally] = {}
         self.requests = 0
         self.refused = 0  # requests that accessed no table
+        self.with_vector_indexes: set[str] = set()  # the names of such tables
         self.skipped = 0  # requests that came too fast for a router's feed
         self.left_out = 0  # requests beyond the limits on tables and patterns
         self.has_gaps = False

@@ -1,16 +1,16 @@
 """Handles the plugins of a Serverless Framework service, without running any.
 
 It reads the variables of serverless-dotenv-plugin, and the seeds (files of initial items) of serverless-dynamodb.
-Other plugins that may affect tables or triggers get a warning.
+Other plugins that may affect tables or triggers get a warning, and tables that they would make stop a deployment.
 
 Settings are read through the `${...}` variables of serverless.yml. `variables.attempt` resolves one value, and
 `variables.deep` all that is nested in it too. For a variable without a value, both give {UNRESOLVED: [name, reason]}.
 """
 
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any, Final
 
+from trizone.formats.rows import SeedFile
 from trizone.formats.templates.document import listed, members
 from trizone.formats.templates.errors import TemplateError
 from trizone.formats.templates.files.dotenv import MAX_FILES, load_file
@@ -22,7 +22,6 @@ _SEEDING: Final = ("serverless-dynamodb", "dynamodb")
 """The sections in `custom` of serverless-dynamodb, and of its predecessor serverless-dynamodb-local."""
 _IN_RESOURCES: Final = "write its result into `resources`"
 _EFFECTS: Final = {
-    "additional-stacks": "deploy the resources of custom.additionalStacks as templates of their own",
     "dotenv": "set `useDotenv: true`, or export its variables",
     "dynamodb-seed": "load its items with `trizone table import`",
     "dynamodb-fixtures": "load its items with `trizone table import`",
@@ -33,7 +32,7 @@ _EFFECTS: Final = {
 _EMULATORS: Final = ("offline", "local", "client")
 """Parts of the names of plugins for local development, which Trizone replaces."""
 _MAX_ENTRIES: Final = 100
-"""How many plugins, and how many constructs, are examined."""
+"""How many plugins, constructs and additional stacks are examined."""
 _DOTENV_PLUGIN: Final = "serverless-dotenv-plugin"
 
 
@@ -65,17 +64,40 @@ def dotenv_variables(variables: ServerlessVariables, files: ProjectFiles, option
 
 
 def plugin_warnings(variables: ServerlessVariables, *, reads_dotenv: bool) -> Iterator[str]:
-    """Yield a sentence for each plugin or construct whose effect on tables or triggers is missing."""
+    """Yield a sentence for each plugin whose effect on tables or triggers is missing."""
     for name in _plugin_names(variables):
         remedy = next((advice for part, advice in _EFFECTS.items() if part in name), "")
         is_replaced = name == "serverless-dynamodb" or any(part in name for part in _EMULATORS)
         is_replaced |= reads_dotenv and name == _DOTENV_PLUGIN
         if remedy and not is_replaced and not name.startswith("{"):  # a mapping, such as an unresolved variable
             yield f"The plugin {name[:100]} is not run, and may change tables or triggers; {remedy}."
-    constructs = members(variables.attempt("${self:constructs}"))
-    for name, construct in list(constructs.items())[:_MAX_ENTRIES]:
+
+
+def lacking_tables(variables: ServerlessVariables, options: LoadOptions) -> Iterator[str]:
+    """Yield a sentence for each part from which a plugin makes tables, unless an empty parameter leaves it out."""
+    for name, problem in _tables_of_plugins(variables):
+        if options.parameters.get(name) == "":
+            variables.used.add(name)
+        else:
+            yield f"{problem}, or give the parameter {name[:100]} an empty value to do without it."
+
+
+def _tables_of_plugins(variables: ServerlessVariables) -> Iterator[tuple[str, str]]:
+    """Yield the name of each construct or additional stack with tables, and the problem with its remedy."""
+    for name, construct in _entries(variables, "constructs"):
         if "dynamodb" in str(members(construct).get("type")):
-            yield f"The construct {name[:100]} is a table that its plugin makes; write it into `resources`."
+            yield name, f"The construct {name[:100]} is a table that its plugin makes; write it into `resources`"
+    if any("additional-stacks" in name for name in _plugin_names(variables)):
+        for name, stack in _entries(variables, "custom.additionalStacks"):
+            resources = members(stack).get("Resources", stack)
+            if is_unresolved(resources) or "DynamoDB::" in str(resources):
+                yield name, f"The additional stack {name[:100]} may have tables; deploy it as a template of its own"
+
+
+def _entries(variables: ServerlessVariables, section: str) -> list[tuple[str, Any]]:
+    """Return the resolved members of a section, if it is there and known."""
+    found = variables.deep(f"${{self:{section}, null}}")
+    return [] if is_unresolved(found) else list(members(found).items())[:_MAX_ENTRIES]
 
 
 def seed_section(variables: ServerlessVariables) -> dict[str, Any]:
@@ -84,8 +106,8 @@ def seed_section(variables: ServerlessVariables) -> dict[str, Any]:
     return next((each for each in sections if each.get("seed")), {})
 
 
-def seed_files(variables: ServerlessVariables, files: ProjectFiles) -> Iterator[tuple[str, Path]]:
-    """Yield each table's name with a file of its items, for the chosen categories. Raises TemplateError."""
+def seed_files(variables: ServerlessVariables, files: ProjectFiles) -> Iterator[SeedFile]:
+    """Yield the files of the chosen categories. Raises TemplateError."""
     section = seed_section(variables)
     categories = members(_known(variables.attempt(section.get("seed"))))
     chosen = variables.attempt("${opt:seed, null}")
@@ -95,6 +117,9 @@ def seed_files(variables: ServerlessVariables, files: ProjectFiles) -> Iterator[
     # The setting is either a list of categories with commas, or a mere switch, which selects them all.
     is_choice = isinstance(chosen, str) and chosen not in ("true", "false")
     wanted = [each.strip() for each in chosen.split(",")] if is_choice else list(categories)
+    # Only the older plugin converts Buffers. Its successor also accepts that one's section.
+    plugins = _plugin_names(variables)
+    converts_buffers = "serverless-dynamodb-local" in plugins and "serverless-dynamodb" not in plugins
     for category in wanted:
         if category not in categories:
             raise TemplateError(f"There is no seed category {category}; choose among {', '.join(categories)}.")
@@ -108,12 +133,13 @@ def seed_files(variables: ServerlessVariables, files: ProjectFiles) -> Iterator[
             if not isinstance(table, str):
                 raise TemplateError(incomplete)
             if "source" in source or not {"sources", "rawsources"} & source.keys():
-                files.warnings.append(f"A seed of the table {table} loads only files in `sources` or `rawsources`.")
-            for name in (*listed(source.get("sources")), *listed(source.get("rawsources"))):
+                raise TemplateError(f"A seed of the table {table} must list its files in `sources` or `rawsources`.")
+            plain = listed(source.get("sources"))
+            for name in (*plain, *listed(source.get("rawsources"))):
                 path = files.find(str(_known(name)).lstrip("/"))
                 if path is None:
                     raise TemplateError(f"The seed file {name} of the table {table} does not exist.")
-                yield table, path
+                yield SeedFile(table, path, converts_buffers and name in plain)
 
 
 def _known(value: Any) -> Any:
