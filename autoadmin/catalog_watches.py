@@ -6,6 +6,7 @@ enable new features. `ForeignPeers` refuses the routers of other clusters.
 """
 
 import asyncio
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 
@@ -16,7 +17,7 @@ from trizone.autoadmin.foreign_peers import ForeignPeers
 from trizone.autoadmin.levels import Levels, caller_name
 from trizone.cluster.net.transport import Stream
 from trizone.cluster.runtime.tasks import Tasks
-from trizone.cluster.wire import admin_pb2
+from trizone.cluster.wire import admin_pb2, common_pb2
 
 
 class CatalogWatches:
@@ -27,6 +28,15 @@ class CatalogWatches:
         self._levels = levels
         self._foreign_peers = foreign_peers
         self._tasks = tasks
+        self.on_request: Callable[[], None] = lambda: None
+
+    def routers(self) -> list[common_pb2.RouterRecord]:
+        """Return the routers that watch."""
+        return [request.router for request in self._levels.watchers.values() if request.HasField("router")]
+
+    def replicators(self) -> list[common_pb2.RouterRecord]:
+        """Return the replicators that watch, which they do only to show that they run."""
+        return [request.replicator for request in self._levels.watchers.values() if request.HasField("replicator")]
 
     async def serve(self, stream: Stream) -> None:
         """Send the watcher's missing changes, then each new one. The watcher may resend its version at any time."""
@@ -38,6 +48,7 @@ class CatalogWatches:
                 if self._foreign_peers.refuse(request.cluster_id, f"watcher {request.router.name}"):
                     return
                 self._levels.watchers[stream] = request
+                self.on_request()
                 if sender is None:
                     sender = CatalogSender(self._control, stream, request.epoch, request.version)
                     tell = partial(self._tell, sender, stream, request)

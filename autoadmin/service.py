@@ -53,6 +53,7 @@ from trizone.autoadmin.plans.situation import SMALL_SHARE, Rules
 from trizone.autoadmin.plans.summary import Summary, summary
 from trizone.autoadmin.plans.view import SILENT_SECONDS
 from trizone.autoadmin.recovery import steps as recovery_steps
+from trizone.autoadmin.roster_keeper import keep_roster
 from trizone.autoadmin.splits.service import SplitControl
 from trizone.autoadmin.table_keys import TableKeyControl
 from trizone.autoadmin.work_watch import WorkWatch, running_jobs
@@ -223,7 +224,7 @@ class AutoAdmin:
     @property
     def routers(self) -> list[common_pb2.RouterRecord]:
         """Routers that watch the catalog."""
-        return [request.router for request in self._levels.watchers.values() if request.HasField("router")]
+        return self._watches.routers()
 
     @property
     def member(self) -> admin_pb2.MemberRecord:
@@ -278,6 +279,10 @@ class AutoAdmin:
             if leading.cancelled():  # the member has stopped; `run` raises the error that caused it
                 await self.run()
             await self.keys.check_start()  # again, since the saved catalog lags behind the log
+
+    def keep_roster(self) -> None:
+        """Remember the routers and replicators, in a cluster where no launcher knows them. Call it after `start`."""
+        self._member.start_work(keep_roster(self._control, self._adoption, self._watches))
 
     async def run(self) -> None:
         """Block until `stop`. Raises the error of an essential task."""
@@ -458,6 +463,7 @@ class AutoAdmin:
             catalog=common_pb2.CatalogUpdate.FromString(self._control.difference(0, 0)),
             nodes=[seen.whole_report() for node, seen in sorted(self._control.view.nodes.items()) if node in live],
             routers=self.routers,
+            replicators=self._watches.replicators(),
             pid=os.getpid(),
             member=self._levels.with_progress(self.member),
             archive=self.archive.status(),

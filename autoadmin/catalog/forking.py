@@ -7,6 +7,7 @@ import msgspec
 
 from trizone.autoadmin.catalog.changes import Catalog, CatalogChange, next_change
 from trizone.autoadmin.catalog.histories import with_history
+from trizone.cluster.catalog.roster import ROSTER, ROSTERS
 from trizone.cluster.catalog.topology import CatalogTable
 from trizone.cluster.catalog.witnesses import WITNESSES
 from trizone.dynamo.journals import in_state
@@ -25,6 +26,8 @@ def with_fork(catalog: Catalog, fork: str, regions: Collection[str]) -> CatalogC
             tables.append(CatalogTable(left, topology.version + 1))
     witnesses = WITNESSES.all(topology.records)
     ended = tuple(WITNESSES.key(key) for key, each in witnesses.items() if _reaches_outside(each, regions))
+    if ROSTERS.get(topology.records, ROSTER) is not None:  # it lists the original's routers and replicators
+        ended += (ROSTERS.key(ROSTER),)
     change = next_change(catalog, tables=tuple(tables))
     change = replace(change, update=replace(change.update, removed_records=ended))
     return with_history(change, msgspec.structs.replace(topology.history, fork=fork))

@@ -59,7 +59,7 @@ def command_change(name: str, request: HttpRequest) -> AdminChange | None:
     if is_listing or name == "ReadJob" or (name == "DetachTable" and not body.get("unsafe")):
         return None
     options = (f"{option}:{body[option]}" for option in _COMMAND_OPTIONS if isinstance(body.get(option), str | int))
-    return AdminChange(name, ",".join(_texts(body, ("table", "node"))), ",".join(options))
+    return AdminChange(name, ",".join(_texts(body, ("table", "node", "name"))), ",".join(options))
 
 
 def fault_change(request: HttpRequest) -> AdminChange | None:

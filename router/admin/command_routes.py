@@ -19,6 +19,7 @@ from trizone.cluster.clients.commands import (
     ManageNodes,
     ReadJob,
     ReportDamage,
+    RetireProcesses,
     SplitPartition,
     ThrottleTable,
     Throttling,
@@ -41,6 +42,7 @@ RELAYED: Final[tuple[type[AdminCommand[Any]], ...]] = (
     AcknowledgeEvents,
     DiscardStreams,
     ReportDamage,
+    RetireProcesses,
 )
 """None of them reads or changes users."""
 _INSTEAD: Final = "name the cluster with --config or --data"
@@ -63,6 +65,8 @@ def command_routes(connect: Callable[[], AdminConnection], guard: Guard | None, 
             _require_signature(guard, request, "Holding or finishing an upgrade")
         if kind is AcknowledgeEvents and guard is not None:
             _require_signature(guard, request, "Acknowledging a warning")
+        if kind is RetireProcesses and guard is not None:
+            _require_signature(guard, request, "Retiring a process")
         if kind is SplitPartition and not may_order_splits(has_role=has_role):
             raise validation(f"With {SPLIT_NEEDS_OPERATOR}; {_INSTEAD}")
         try:

@@ -35,6 +35,7 @@ def define_cluster(cluster: Parser) -> None:
     _add_recover(cluster)
     _add_upgrade(cluster)
     _add_acknowledge(cluster)
+    _add_retire(cluster)
 
 
 def _add_generate(cluster: Parser) -> None:
@@ -91,6 +92,18 @@ def _acknowledge(arguments: argparse.Namespace) -> None:
     from trizone.cli.cluster_acknowledge import run_acknowledge
 
     run_acknowledge(arguments)
+
+
+def _add_retire(cluster: Parser) -> None:
+    retire = cluster.add_subcommand("retire", "forget routers or replicators that are stopped for good", _retire)
+    retire.add_argument("names", nargs="+", metavar="NAME", help="a name that the status misses")
+    add_target(retire)
+
+
+def _retire(arguments: argparse.Namespace) -> None:
+    from trizone.cli.cluster_retire import run_retire
+
+    run_retire(arguments)
 
 
 def _add_upgrade(cluster: Parser) -> None:

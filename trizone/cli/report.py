@@ -70,6 +70,7 @@ _OPTIONAL_JSON_FIELDS = (
     "work",
     "no_prefetch",
     "failing_requests",
+    "absent_processes",
     "faults",
 )
 """The fields of `Status` that the JSON output omits when they are empty."""

@@ -45,6 +45,8 @@ async def serve(settings: ReplicatorSettings, stop: asyncio.Event) -> None:
             return
         await faults.start(replicator.time_keeper)
         await replicator.start()
+        if not settings.launch_id:
+            replicator.join_roster()
         registry.register(ReplicatorMetrics(replicator))
         registry.register(ClockMetrics(settings.region, replicator.time_keeper.state))
         registry.register(JournalMetrics(settings.region, replicator.journals.status))

@@ -8,11 +8,17 @@ one whose `region` is set. If it is *strong* (strongly consistent), three region
 
 import asyncio
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Final
 
 from trizone.cluster.catalog.conflict import Conflict
 from trizone.cluster.catalog.witnesses import WITNESSES
-from trizone.cluster.clients.catalog import COPY_TIMEOUT, CatalogClient
+from trizone.cluster.clients.admin import Updates
+from trizone.cluster.clients.catalog import BACKOFF_MAX, BACKOFF_MIN, COPY_TIMEOUT, CatalogClient
+from trizone.cluster.features import SUPPORTED_LEVEL, TooOldError
+from trizone.cluster.net.transport import Stream
+from trizone.cluster.wire import admin_pb2, common_pb2
+from trizone.dynamo.backoff import Backoff
 from trizone.dynamo.errors import unavailable
 from trizone.dynamo.regions import replica_of
 from trizone.dynamo.table import RegionReplica, Table, encode_table
@@ -22,7 +28,7 @@ RETRY_INTERVAL_S: Final = 0.05
 
 
 class RegionCatalog(CatalogClient):
-    """A cached copy of the catalog. The replicator refreshes it in every membership round, so it needs no watch."""
+    """A cached copy of the catalog. The replicator refreshes it in every membership round."""
 
     @property
     def known(self) -> bool:
@@ -35,6 +41,29 @@ class RegionCatalog(CatalogClient):
         if not answered or not self.known:
             await self._ask_nodes(COPY_TIMEOUT)
         return answered
+
+    async def attend(self, record: common_pb2.RouterRecord) -> None:
+        """Keep a watch open, by which auto-admin's leader knows that this replicator runs. Ends if it is too old."""
+
+        async def stay(stream: Stream, updates: Updates) -> None:
+            epoch, version = self._topology.at
+            request = admin_pb2.WatchRequest(
+                cluster_id=self._cluster_id,
+                epoch=epoch,
+                version=version,
+                supported_level=SUPPORTED_LEVEL,
+                replicator=record,
+            )
+            await stream.send(request.SerializeToString())
+            async for _ in updates:
+                pass  # the next membership round fetches the change
+
+        backoff = Backoff(BACKOFF_MIN, BACKOFF_MAX)
+        with suppress(TooOldError):  # the next membership round learns that too, and stops the process
+            while True:
+                if await self._admin.follow("Admin/Watch", stay):
+                    backoff.reset()
+                await asyncio.sleep(backoff.next())
 
     def global_tables(self) -> list[Table]:
         """Return all global tables, strong ones included, sorted by name."""

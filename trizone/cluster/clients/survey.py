@@ -178,6 +178,7 @@ def _member_only(reply: admin_pb2.StatusReply) -> bytes:
     """Serialize a member's reply without the catalog and the nodes' reports, which the survey has separately."""
     return admin_pb2.StatusReply(
         routers=reply.routers,
+        replicators=reply.replicators,
         pid=reply.pid,
         member=reply.member,
         loads=reply.loads,

@@ -10,7 +10,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class WatchRequest(_message.Message):
-    __slots__ = ("cluster_id", "epoch", "version", "router", "supported_level", "region_levels", "refusals", "broken_links", "expiring_certificates")
+    __slots__ = ("cluster_id", "epoch", "version", "router", "supported_level", "region_levels", "refusals", "broken_links", "expiring_certificates", "replicator")
     class RegionLevelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -27,6 +27,7 @@ class WatchRequest(_message.Message):
     REFUSALS_FIELD_NUMBER: _ClassVar[int]
     BROKEN_LINKS_FIELD_NUMBER: _ClassVar[int]
     EXPIRING_CERTIFICATES_FIELD_NUMBER: _ClassVar[int]
+    REPLICATOR_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     epoch: int
     version: int
@@ -36,7 +37,8 @@ class WatchRequest(_message.Message):
     refusals: _containers.RepeatedScalarFieldContainer[str]
     broken_links: _containers.RepeatedCompositeFieldContainer[_node_pb2.BrokenLink]
     expiring_certificates: _containers.RepeatedCompositeFieldContainer[_common_pb2.ExpiringCertificate]
-    def __init__(self, cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., version: _Optional[int] = ..., router: _Optional[_Union[_common_pb2.RouterRecord, _Mapping]] = ..., supported_level: _Optional[int] = ..., region_levels: _Optional[_Mapping[str, int]] = ..., refusals: _Optional[_Iterable[str]] = ..., broken_links: _Optional[_Iterable[_Union[_node_pb2.BrokenLink, _Mapping]]] = ..., expiring_certificates: _Optional[_Iterable[_Union[_common_pb2.ExpiringCertificate, _Mapping]]] = ...) -> None: ...
+    replicator: _common_pb2.RouterRecord
+    def __init__(self, cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., version: _Optional[int] = ..., router: _Optional[_Union[_common_pb2.RouterRecord, _Mapping]] = ..., supported_level: _Optional[int] = ..., region_levels: _Optional[_Mapping[str, int]] = ..., refusals: _Optional[_Iterable[str]] = ..., broken_links: _Optional[_Iterable[_Union[_node_pb2.BrokenLink, _Mapping]]] = ..., expiring_certificates: _Optional[_Iterable[_Union[_common_pb2.ExpiringCertificate, _Mapping]]] = ..., replicator: _Optional[_Union[_common_pb2.RouterRecord, _Mapping]] = ...) -> None: ...
 
 class TableRequest(_message.Message):
     __slots__ = ("cluster_id", "name", "definition", "schema_version", "table_version", "tombstones", "record", "inherits_key", "table", "streams", "note")
@@ -257,7 +259,7 @@ class StatusRequest(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ...) -> None: ...
 
 class StatusReply(_message.Message):
-    __slots__ = ("catalog", "nodes", "routers", "pid", "member", "loads", "archive", "key_problem", "node_failures", "events", "refusals", "catalog_problems", "region", "broken_links", "stalled_nodes", "work", "expiring_certificates", "faults")
+    __slots__ = ("catalog", "nodes", "routers", "pid", "member", "loads", "archive", "key_problem", "node_failures", "events", "refusals", "catalog_problems", "region", "replicators", "broken_links", "stalled_nodes", "work", "expiring_certificates", "faults")
     class NodeFailuresEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -278,6 +280,7 @@ class StatusReply(_message.Message):
     REFUSALS_FIELD_NUMBER: _ClassVar[int]
     CATALOG_PROBLEMS_FIELD_NUMBER: _ClassVar[int]
     REGION_FIELD_NUMBER: _ClassVar[int]
+    REPLICATORS_FIELD_NUMBER: _ClassVar[int]
     BROKEN_LINKS_FIELD_NUMBER: _ClassVar[int]
     STALLED_NODES_FIELD_NUMBER: _ClassVar[int]
     WORK_FIELD_NUMBER: _ClassVar[int]
@@ -296,12 +299,13 @@ class StatusReply(_message.Message):
     refusals: _containers.RepeatedScalarFieldContainer[str]
     catalog_problems: _containers.RepeatedScalarFieldContainer[str]
     region: str
+    replicators: _containers.RepeatedCompositeFieldContainer[_common_pb2.RouterRecord]
     broken_links: _containers.RepeatedCompositeFieldContainer[_node_pb2.BrokenLink]
     stalled_nodes: _containers.RepeatedCompositeFieldContainer[StalledNode]
     work: _containers.RepeatedCompositeFieldContainer[WorkProgress]
     expiring_certificates: _containers.RepeatedCompositeFieldContainer[_common_pb2.ExpiringCertificate]
     faults: _containers.RepeatedCompositeFieldContainer[ActiveFault]
-    def __init__(self, catalog: _Optional[_Union[_common_pb2.CatalogUpdate, _Mapping]] = ..., nodes: _Optional[_Iterable[_Union[_node_pb2.Report, _Mapping]]] = ..., routers: _Optional[_Iterable[_Union[_common_pb2.RouterRecord, _Mapping]]] = ..., pid: _Optional[int] = ..., member: _Optional[_Union[MemberRecord, _Mapping]] = ..., loads: _Optional[_Iterable[_Union[PartitionLoad, _Mapping]]] = ..., archive: _Optional[_Union[ArchiveStatus, _Mapping]] = ..., key_problem: _Optional[str] = ..., node_failures: _Optional[_Mapping[str, str]] = ..., events: _Optional[_Iterable[_Union[ClusterEvent, _Mapping]]] = ..., refusals: _Optional[_Iterable[str]] = ..., catalog_problems: _Optional[_Iterable[str]] = ..., region: _Optional[str] = ..., broken_links: _Optional[_Iterable[_Union[_node_pb2.BrokenLink, _Mapping]]] = ..., stalled_nodes: _Optional[_Iterable[_Union[StalledNode, _Mapping]]] = ..., work: _Optional[_Iterable[_Union[WorkProgress, _Mapping]]] = ..., expiring_certificates: _Optional[_Iterable[_Union[_common_pb2.ExpiringCertificate, _Mapping]]] = ..., faults: _Optional[_Iterable[_Union[ActiveFault, _Mapping]]] = ...) -> None: ...
+    def __init__(self, catalog: _Optional[_Union[_common_pb2.CatalogUpdate, _Mapping]] = ..., nodes: _Optional[_Iterable[_Union[_node_pb2.Report, _Mapping]]] = ..., routers: _Optional[_Iterable[_Union[_common_pb2.RouterRecord, _Mapping]]] = ..., pid: _Optional[int] = ..., member: _Optional[_Union[MemberRecord, _Mapping]] = ..., loads: _Optional[_Iterable[_Union[PartitionLoad, _Mapping]]] = ..., archive: _Optional[_Union[ArchiveStatus, _Mapping]] = ..., key_problem: _Optional[str] = ..., node_failures: _Optional[_Mapping[str, str]] = ..., events: _Optional[_Iterable[_Union[ClusterEvent, _Mapping]]] = ..., refusals: _Optional[_Iterable[str]] = ..., catalog_problems: _Optional[_Iterable[str]] = ..., region: _Optional[str] = ..., replicators: _Optional[_Iterable[_Union[_common_pb2.RouterRecord, _Mapping]]] = ..., broken_links: _Optional[_Iterable[_Union[_node_pb2.BrokenLink, _Mapping]]] = ..., stalled_nodes: _Optional[_Iterable[_Union[StalledNode, _Mapping]]] = ..., work: _Optional[_Iterable[_Union[WorkProgress, _Mapping]]] = ..., expiring_certificates: _Optional[_Iterable[_Union[_common_pb2.ExpiringCertificate, _Mapping]]] = ..., faults: _Optional[_Iterable[_Union[ActiveFault, _Mapping]]] = ...) -> None: ...
 
 class ActiveFault(_message.Message):
     __slots__ = ("id", "kind", "target", "left_s")

@@ -5,6 +5,7 @@ the drill all show that one list, and judge nothing themselves. A new kind of tr
 """
 
 import re
+import shlex
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -151,6 +152,17 @@ def of_other_processes(status: Status) -> Iterator[StatusFinding]:
             yield StatusFinding("degraded", each.name, f"The process {each.name} is down.", "Read its log.")
 
 
+def of_roster(status: Status) -> Iterator[StatusFinding]:
+    """Yield a finding for each name of a router or replicator that has stopped without being retired."""
+    for each in status.absent_processes:
+        name, verb = each.name, "is" if each.count == 1 else "are"
+        which = f"The {each.role} {name} is"
+        if each.expected > 1:
+            which = f"Of the {each.expected} {each.role}s called {name}, {each.count} {verb}"
+        remedy = f"Start it again, or, if it is gone for good, run trizone cluster retire {shlex.quote(name)}."
+        yield StatusFinding("degraded", name, f"{which} stopped, or cut off from auto-admin.", remedy)
+
+
 def of_sickness(status: Status) -> Iterator[StatusFinding]:
     """Yield a finding for each impaired, slow or starved node, and each broken link."""
     found = describe_impairments(status.impaired, status.slow_nodes, status.broken_links, status.shortages)
@@ -252,6 +264,7 @@ RULES: Final = (
     of_requests,
     of_nodes,
     of_other_processes,
+    of_roster,
     of_sickness,
     of_room,
     of_replicas,

@@ -14,8 +14,9 @@ from trizone.cluster.catalog.acknowledgements import ACKNOWLEDGED, EVENTS, kind_
 from trizone.cluster.catalog.convert import partition_from_wire, record_from_wire
 from trizone.cluster.catalog.history import HISTORIES, OWN_HISTORY, CatalogHistory
 from trizone.cluster.catalog.jobs import JOBS, Job
-from trizone.cluster.catalog.records import merge_records
+from trizone.cluster.catalog.records import Records, merge_records
 from trizone.cluster.catalog.recoveries import AHEAD
+from trizone.cluster.catalog.roster import AbsentProcesses, absent_processes, count_connected
 from trizone.cluster.catalog.splits import INTERNAL_NAME
 from trizone.cluster.catalog.upgrade_hold import HELD, UPGRADES
 from trizone.cluster.clients.survey import Survey
@@ -241,6 +242,8 @@ class Status:
     disk_use: tuple[NodeDiskUse, ...] = ()
     """Empty unless the nodes were asked for it."""
     faults: tuple[InjectedFault, ...] = ()
+    absent_processes: tuple[AbsentProcesses, ...] = ()
+    """The routers and replicators that have stopped without being retired."""
 
 
 def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] = ()) -> Status:
@@ -309,6 +312,7 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         backup_quota=tight_backup_quota(members.values()),
         upgrade_held=bool(UPGRADES.get(records, HELD)),
         absent_nodes=tuple(sorted(node.name for node in nodes if node.name not in names)),
+        absent_processes=() if launched else _absent_processes(records, members.values()),
         refusals=tuple(sorted(refusals)),
         catalog_problems=tuple(text for member in members.values() for text in member.catalog_problems),
         region_links=links_in_trouble(definitions, records),
@@ -323,6 +327,14 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         failing_requests=failing_requests(_routers(members.values())),
         past_events=tuple(_past_events(members.values(), ACKNOWLEDGED.get(records, EVENTS) or ())),
     )
+
+
+def _absent_processes(records: Records, members: Collection[admin_pb2.StatusReply]) -> tuple[AbsentProcesses, ...]:
+    """Return the processes that auto-admin's leader misses. Without a leader, nobody knows."""
+    if not any(each.member.serving for each in members):
+        return ()
+    replicators = (each for member in members for each in member.replicators)
+    return absent_processes(records, count_connected(_routers(members), replicators))
 
 
 def _past_events(members: Iterable[admin_pb2.StatusReply], acknowledged: Collection[str]) -> Iterator[PastEvent]:

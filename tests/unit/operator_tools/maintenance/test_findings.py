@@ -8,6 +8,7 @@ import pytest
 from tests.unit.operator_tools.maintenance.surveys import SurveyAnswers
 from trizone.cli.report import show
 from trizone.cli.status_check import check_status
+from trizone.cluster.catalog.roster import AbsentProcesses
 from trizone.console.model.cluster_view import ClusterPicture
 from trizone.operator_tools.support_bundle.public_status import public_status
 from trizone.scenario.health import health_problem
@@ -28,6 +29,7 @@ EXAMPLES = {
     findings.of_requests: replace(HEALTHY, failing_requests=(FailingRequests("r", "orders", 9, 20, 30, {"a1": 9}),)),
     findings.of_nodes: SurveyAnswers().without("a2").status(),
     findings.of_other_processes: SurveyAnswers().without("m1").status(),
+    findings.of_roster: replace(HEALTHY, absent_processes=(AbsentProcesses("router", "r2", 1, 1),)),
     findings.of_sickness: replace(HEALTHY, impaired=(ImpairedNode("a1", "slow-disk", "", 0, "Check it."),)),
     findings.of_room: replace(HEALTHY, crowded_nodes=(CrowdedNode("a1", 1 << 30, True, ("orders",)),)),
     findings.of_replicas: replace(HEALTHY, problems=(NodeProblem("a1", "halted", (1,), "KeyError", "Restart it."),)),
