@@ -105,7 +105,8 @@ class TableWriter:
             await self.claim.renew()
         name = self.claim.next_name()
         superseded = self.spare_name
-        await self.claim.put(self.folder.manifests + name, encode_document(replace(manifest, name=name)))
+        document = encode_document(replace(manifest, name=name, previous=self.saved_name))
+        await self.claim.put(self.folder.manifests + name, document)
         await self.claim.check_upload()
         self.spare = self.saved
         self.spare_name = self.saved_name
@@ -136,6 +137,11 @@ class TableWriter:
         """Write the manifest again if the spare one differs."""
         if not self.is_settled:
             await self.save(self.saved)
+
+    async def replace_both(self) -> None:
+        """Write the saved manifest and the spare again, as one of them may be lost."""
+        await self.save(self.saved)
+        await self.save(self.saved)
 
     async def retire(self, name: str, data: bytes) -> None:
         """Begin the grace period of a manifest or a backup."""

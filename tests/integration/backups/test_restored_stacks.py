@@ -23,8 +23,9 @@ from trizone.cluster.encryption.envelope import is_sealed
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.requests.call import Call
 from trizone.cluster.wire import storage_pb2
+from trizone.dynamo.errors import limit_exceeded
 from trizone.errors import ClientError
-from trizone.operator_tools.backup import backup, restore
+from trizone.operator_tools.backup import backup, feeds, restore
 from trizone.operator_tools.backup.rows import RelayedRows
 from trizone.toolkit.client import connect
 
@@ -333,3 +334,19 @@ def test_a_restored_stream_has_exact_ends(site):
         site.restore("nightly")
         stream = connect(site.folder / "held").with_admin(lambda admin: admin.topology()).table_named("orders").stream
         assert (stream.dated_shards, stream.exact_ends) == (True, True)
+
+
+def test_a_restore_that_leaves_out_a_mapping_fails(site, monkeypatch):
+    def refuse(*_):
+        raise limit_exceeded("There are too many mappings")
+
+    with site.cluster("old"):
+        site.deploy("shop", Orders=STREAMING, Audit=samples.mapping())
+        site.command("cluster", "backup", "nightly")
+    with site.cluster("new") as client:
+        with monkeypatch.context() as patched:
+            patched.setattr(feeds, "check_room", refuse)
+            assert "1 mapping could not be restored" in site.command("cluster", "restore", "nightly", code=1)
+        assert client.list_tables()["TableNames"] == ["orders"]
+        site.command("cluster", "restore", "nightly")
+        assert len(site.mappings()) == 1

@@ -88,7 +88,11 @@ def test_verify_predicts_every_restore(kind):
 
     async def check(key):
         report = await ArchiveCheck(store, read_data=True).verify()
-        assert set(report.damage) <= {key}
+        if kind == "deleted" and "/manifests/" in key:
+            assert list(report.damage) == [key.rpartition("/")[0] + "/"]
+        else:
+            assert set(report.damage) <= {key}
+        assert key in report.damage or kind != "deleted" or "/backups/" not in key
         assert report.is_clean or kind != "stray"
         findings = {each.id or each.kind: each for each in report.findings}
         lost = [name for name in backups if findings[name].restorable != "yes"]

@@ -201,10 +201,15 @@ def test_a_wrong_report_of_damage_changes_nothing():
         folder, admin = folder_of(copy), operator_of(copy.cluster)
         before, (intact, *_) = (await folder.manifest()).snapshots, await snapshot_runs(copy)
         elsewhere = TableFolder(None, "another", folder.table), TableFolder(None, folder.root, 999)
-        foreign = (*(each.data + intact.name for each in elsewhere), folder.data + "desktop.ini", folder.manifests, "")
+        foreign = (
+            *(each.data + intact.name for each in elsewhere),
+            folder.data + "desktop.ini",
+            elsewhere[0].manifests,
+            "",
+        )
         assert await ReportDamage(foreign).run(admin) == 0
         unknown = tuple(folder.data + object_name(claim_of(intact.name), number, 999) for number in range(100))
-        for keys in ((folder.data + intact.name,), unknown):
+        for keys in ((folder.data + intact.name,), unknown, (folder.manifests,)):
             assert await ReportDamage(keys).run(admin) == 1
             await copy.expect(lambda: not reports(copy), "examine the report")
         await copy.back_up()

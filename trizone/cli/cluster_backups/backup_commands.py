@@ -143,7 +143,7 @@ async def _delete(client: ClusterClient, name: str) -> None:
     copy, is_own = await delete_backup(client, name)
     print(f"The backup {name} is deleted.")
     if copy is None:
-        print("It was damaged, so its tables' backups stay. Delete them with DeleteBackup.")
+        print("It was damaged or lost, so its tables' backups stay. Delete them with DeleteBackup.")
     elif copy.tables and not is_own:
         print(f"Its items stay in the archive's clusters/{copy.root}, which belongs to another cluster.")
 

@@ -25,6 +25,7 @@ LOOKS_MAX: Final = 5
 MISSING: Final = "missing"
 DAMAGED: Final = "damaged"
 HALF_DAMAGED: Final = "damaged, but one of its two copies is intact"
+LACKS_MANIFEST: Final = "missing a manifest"
 
 
 class TableCheck:
@@ -100,6 +101,8 @@ class TableCheck:
     async def check_manifests(self) -> None:
         """Note the damage to the table's manifests, also if another one makes up for it."""
         folder = self.folder
+        if await folder.lacks_manifest():
+            self.damage.setdefault(folder.manifests, LACKS_MANIFEST)
         for name in await names_in(folder.store, folder.manifests, names.OBJECT):
             try:
                 decode_manifest(key := folder.manifests + name, name, data := await folder.store.get(key))

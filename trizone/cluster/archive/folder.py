@@ -86,7 +86,7 @@ def decode_manifest(key: str, name: str, data: bytes) -> TableManifest:
     # A name without a step is from release 0.2.0, whose manifests do not record their names.
     if manifest.name != ("" if names.step_of(name) is None else name):
         raise ArchiveDamagedError(key)
-    return replace(manifest, name="")
+    return replace(manifest, name="", previous="")
 
 
 class TableFolder:
@@ -129,6 +129,36 @@ class TableFolder:
         if listed:
             raise StoreUnavailableError("The table's manifest is replaced faster than it can be read")
         return FoundManifest("", TableManifest())
+
+    async def lacks_manifest(self) -> bool:
+        """Return whether one of the two newest manifests is lost, or all are although the folder has backups.
+
+        A manifest is deleted only after its second successor is written. So if the predecessor of the newest is absent,
+        either it is lost, or a newer one. A listing of a live archive may show that too, but not twice for one name.
+        """
+        suspected = None
+        for _ in range(LISTINGS_MAX):
+            found = await self.find_manifest()
+            if found.damaged:
+                return False
+            if found.name:
+                previous = await self.predecessor(found.name)
+                if not previous or previous in await names_in(self.store, self.manifests, names.OBJECT):
+                    return False
+            elif not await names_in(self.store, self.backups, names.BACKUP):
+                return False
+            if found.name == suspected:
+                return True
+            suspected = found.name
+        return False
+
+    async def predecessor(self, name: str) -> str | None:
+        """Return the name of the manifest before this one: "" if it names none, and None if it cannot be read now."""
+        key = self.manifests + name
+        try:
+            return decode_document(key, await self.store.get(key), TableManifest).previous
+        except NoSuchKeyError, ArchiveDamagedError:
+            return None
 
     async def first_intact(self, manifests: Iterable[str]) -> FoundManifest:
         """Read manifests by name, until one is intact."""

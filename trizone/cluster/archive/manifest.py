@@ -160,6 +160,8 @@ class TableManifest(msgspec.Struct, frozen=True, omit_defaults=True):
     """The objects with lower names are from before `keys`. Empty once the folder has none of them."""
     name: str = ""
     """Its object's name. Empty in memory."""
+    previous: str = ""
+    """The name of the manifest before it, which stays until the next is written. Empty in memory, and up to 0.7.0."""
     timeline: Timeline | None = None
     """None if nobody has watched the calendar for jumps, as up to release 0.4.0."""
     setback: int = 0

@@ -180,6 +180,8 @@ ROOTS: Final = RecordKind("archive", ArchiveRoot)
 BACKUPS: Final = RecordKind("backup", Backup)
 DELETED_BACKUPS: Final = RecordKind("deleted-backup", ArchivedPeriod)
 """By the backup's id, from its deletion until the archive has recorded that."""
+LOST_MANIFEST: Final = "manifest"
+"""In `REPORTED_DAMAGE`, this stands for a manifest that is lost, and whose name is unknown."""
 REPORTED_DAMAGE: Final[RecordKind[tuple[str, ...]]] = RecordKind("reported-damage", tuple[str, ...])
 """By a table's id, the names of objects that a command has found damaged, until auto-admin has checked them."""
 ENDED_WINDOWS: Final = RecordKind("ended-window", bool)

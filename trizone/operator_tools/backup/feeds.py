@@ -83,7 +83,8 @@ class MappingRestore:
         if stored is None:
             reason = self._missing_source(former) or await self._store(new)
         if reason:
-            listing.add("mapping", name, "left out", f"left out, because {reason}")
+            is_wanted = not listing.has("table", former.table_name, "left out")  # as one created after the time
+            listing.add("mapping", name, "failed" if is_wanted else "left out", f"left out, because {reason}")
         elif stored is not None and stored.enabled:
             listing.add("mapping", name, "restored", "restored earlier, and enabled since")
         elif not former.enabled:

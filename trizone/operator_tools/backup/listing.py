@@ -36,6 +36,10 @@ class RestoreListing(NamedTuple):
         if command:
             self.on_progress(ProgressEvent("step", f"  {command}"))
 
+    def has(self, kind: Kind, name: str, state: State) -> bool:
+        """Return whether there is such an entry."""
+        return any((each.kind, each.name, each.state) == (kind, name, state) for each in self.entries)
+
     def warn(self, text: str) -> None:
         """Report something that needs attention."""
         self.on_progress(ProgressEvent("warning", text))

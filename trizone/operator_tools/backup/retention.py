@@ -19,6 +19,7 @@ from msgspec.structs import replace
 from trizone.cluster.archive.backup_schedule import BACKUP_SCHEDULES, BackupSchedule, ScheduleEntry
 from trizone.cluster.archive.catalog_copy import CatalogCopy, cluster_backup_key, read_catalog
 from trizone.cluster.archive.encoding import ArchiveDamagedError
+from trizone.cluster.archive.receipts import delete_with_receipt
 from trizone.cluster.archive.records import BACKUPS, OWN, Backup
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.commands import AdminConnection
@@ -194,7 +195,7 @@ class Retention:
         topology = await self._admin.topology()
         schedule = BACKUP_SCHEDULES.get(topology.records, OWN) or BackupSchedule()
         if any(each.name == run.name for each in schedule.runs):
-            await self._store.delete(cluster_backup_key(own_root(topology), run.name))
+            await delete_with_receipt(self._store, own_root(topology), run.name)
         else:
             await self._delete(run)
 
@@ -204,7 +205,7 @@ class Retention:
         if (root := own_root(topology)) and (copy is None or run.has_made(copy)):  # else a manual one has its name
             if copy is not None:
                 await retire_copy(self._store, run.name, copy, await cluster_time(self._admin))
-            await self._store.delete(cluster_backup_key(root, run.name))
+            await delete_with_receipt(self._store, root, run.name)
             keys = [key for key in _parts_by_name(topology).get(run.name, ()) if key not in spared]
             await delete_records(self._admin, keys)
             if keys or copy:

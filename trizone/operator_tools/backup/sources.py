@@ -11,9 +11,9 @@ import contextlib
 from typing import Final, NamedTuple
 
 from trizone.cluster.archive.catalog_copy import CatalogCopy
-from trizone.cluster.archive.check import MISSING, TableCheck
+from trizone.cluster.archive.check import LACKS_MANIFEST, MISSING, TableCheck
 from trizone.cluster.archive.encoding import ArchiveDamagedError
-from trizone.cluster.archive.folder import NotArchivedError, TableFolder, names_in
+from trizone.cluster.archive.folder import FoundManifest, NotArchivedError, TableFolder, names_in
 from trizone.cluster.archive.manifest import TableManifest, timeline_for
 from trizone.cluster.archive.names import OBJECT, backup_name
 from trizone.cluster.archive.periods import FOREVER, Period, exact_time
@@ -146,7 +146,9 @@ class TablePast:
         if has_recovery and not (found.name or found.damaged):
             check.damage[self._folder.manifests] = MISSING
         # A damaged or missing manifest may have listed later changes.
-        may_hold_more = has_recovery and (found.damaged or not found.name) and manifest.latest < limit
+        may_hold_more = False
+        if has_recovery and manifest.latest < limit:
+            may_hold_more = bool(found.damaged) or not found.name or await self._has_lost_changes(check, found)
         if source is None:
             first = min([*moments, *(each.first for each in manifest.snapshots if has_recovery)], default=0)
             shown = exact_time(manifest.times.calendar_time(first)) if first else ""
@@ -158,6 +160,22 @@ class TablePast:
         if has_recovery and _moment(source) < limit < manifest.latest:
             return Choice(None, "its recovery window begins after that time; restore one of its backups")
         return Choice(source)
+
+    async def _has_lost_changes(self, check: TableCheck, found: FoundManifest) -> bool:
+        """Return whether the folder has newer objects than this manifest, and a lost one may have named them.
+
+        If no manifest is lost, they are an upload that had not ended. Manifests up to release 0.7.0 cannot show that.
+        """
+        folder = self._folder
+        if not any(name > found.name for name in await names_in(folder.store, folder.data, OBJECT)):
+            return False
+        if await folder.lacks_manifest():
+            check.damage[folder.manifests] = LACKS_MANIFEST
+        elif await folder.predecessor(found.name) == "":
+            check.damage[folder.manifests] = "older than the table's data"
+        else:
+            return False
+        return True
 
     async def _last_intact(
         self, check: TableCheck, manifest: TableManifest, in_window: int, limit: int

@@ -44,7 +44,14 @@ from trizone.cluster.settings import Settings
 from trizone.cluster.wire import admin_pb2, common_pb2
 from trizone.dynamo.table import Table, TableKeys
 from trizone.errors import CommandError
-from trizone.operator_tools.backup.copies import CatalogFile, cluster_backups, latest_state, latest_states, open_archive
+from trizone.operator_tools.backup.copies import (
+    CatalogFile,
+    cluster_backups,
+    latest_state,
+    latest_states,
+    lost_cluster_backups,
+    open_archive,
+)
 from trizone.operator_tools.backup.lacks import LackFinder, LackingTable
 from trizone.operator_tools.backup.sources import NOTHING, TablePast, backups_of, newer_objects_warning
 from trizone.toolkit.terminal.progress import ProgressCallback, ProgressEvent, ignore_progress
@@ -160,7 +167,8 @@ class ArchiveCheck:
             backups = [cluster.backups]
             named = [each for each in named if each.root in ("", cluster.root)]
         windows = [[table for table in each.tables if table.recovery_days] for each in catalogs]
-        self._total = sum(map(len, backups)) + sum(map(len, windows)) + len(states) + len(named)
+        lost = await lost_cluster_backups(store, (each.root for each in states))
+        self._total = sum(map(len, (*backups, *windows, states, named, lost)))
         for catalog, its_backups, tables in zip(catalogs, backups, windows, strict=True):
             for key, backup in sorted(its_backups.items()):
                 self._add(await self._backup(catalog.root, key, backup))
@@ -174,10 +182,14 @@ class ArchiveCheck:
         backup_names = {each.name for found in backups for each in found.values()}
         for entry in named:
             self._add(await self._cluster_backup(entry, backup_names))
+        for entry in lost:
+            self._report.damage[entry.key] = MISSING
+            self._add(Finding(entry.root, "cluster backup", "", entry.name, entry.full_name, None, "no"))
+        for check in self._checks.values():
+            await check.check_manifests()
         for entry in states:
             self._add(await self._latest_state(entry, is_running=cluster is not None))
         for check in self._checks.values():
-            await check.check_manifests()
             self._report.damage |= check.damage
             await self._try_keys(check.folder.data, check.keys)
         return self._report
