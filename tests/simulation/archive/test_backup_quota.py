@@ -22,6 +22,7 @@ from tests.simulation.archive.schedules import (
 from tests.simulation.checkers.restores import recovery_request, table_request
 from tests.simulation.identity.world import TABLE, operator_of
 from tests.support.waiting import until
+from trizone.autoadmin.archive import backup_status
 from trizone.autoadmin.catalog import size_limit
 from trizone.cluster.clients.commands import SplitPartition
 from trizone.cluster.net.grpc_transport import MESSAGE_BYTES_MAX
@@ -35,7 +36,10 @@ REMEDY = "delete backups, or run trizone cluster backup with a lower --keep"
 
 @contextmanager
 def small_catalog(limit=LIMIT):
-    with patch.object(size_limit, "CATALOG_BYTES_MAX", limit), patch.object(size_limit, "RESERVE_BYTES", limit // 6):
+    with (
+        patch.multiple(size_limit, CATALOG_BYTES_MAX=limit, RESERVE_BYTES=limit // 6),
+        patch.object(backup_status, "CATALOG_BYTES_MAX", limit),
+    ):
         yield
 
 
