@@ -23,7 +23,6 @@ from trizone.cluster.settings import (
     RouterSettings,
     StorageNodeSettings,
 )
-from trizone.toolkit.local.data_directory import ClusterFile
 
 _KINDS: Final = (AutoAdminSettings, StorageNodeSettings, RouterSettings, ReplicatorSettings, CacheSettings)
 _OF_THE_LAUNCHER: Final = frozenset(
@@ -47,8 +46,11 @@ _UNCHOSEN: Final[dict[str, Container[Any]]] = {
 """The launcher's own values, the defaults of earlier releases that differ from today's, and what is now refused."""
 
 
-def chosen_settings(folder: Path, cluster: ClusterFile) -> tuple[Path, dict[str, str]]:
-    """Return where the cluster's folder was at its last start, and the chosen settings as `--set` takes them."""
+def chosen_settings(folder: Path, cluster_id: str, auth: str) -> tuple[Path, dict[str, str]]:
+    """Return where the cluster's folder was at its last start, and the chosen settings as `--set` takes them.
+
+    `cluster_id` and `auth` are those of cluster.json.
+    """
     files = {path.stem: _values_in(path) for path in sorted(folder.glob("config/*.toml"), key=os.path.getmtime)}
     if not (data := files.get("auto-admin", {}).get("data")):
         return folder, {}
@@ -58,12 +60,13 @@ def chosen_settings(folder: Path, cluster: ClusterFile) -> tuple[Path, dict[str,
     if (cache := files.get("cache")) and cache.get("router_endpoint"):
         current.append({name: value for name, value in cache.items() if name.startswith("dax_")})
     defaults = {field.name: field.default for kind in _KINDS for field in msgspec.structs.fields(kind)}
+    defaults["auth"] = auth
     chosen = {}
     for values in current:
         for name, written in values.items():
             value = tuple(written) if isinstance(written, list) else written
             is_default = value == defaults.get(name, value) or value in _UNCHOSEN.get(name, ())
-            if not (is_default or name in _OF_THE_LAUNCHER or _is_generated(name, value, folder, former, cluster)):
+            if not (is_default or name in _OF_THE_LAUNCHER or _is_generated(name, value, folder, former, cluster_id)):
                 chosen[name] = _as_text(value)
     for name, value in list(chosen.items()):  # a value that follows from another one must go on following it
         for implied, same in implied_by({name: value}).items():
@@ -81,11 +84,9 @@ def _values_in(path: Path) -> dict[str, Any]:
         return {}
 
 
-def _is_generated(name: str, value: Any, folder: Path, former: Path, cluster: ClusterFile) -> bool:
+def _is_generated(name: str, value: Any, folder: Path, former: Path, cluster_id: str) -> bool:
     """Return whether the launcher has derived the value from the folder, or it names a file of users that is gone."""
     match name:
-        case "auth":
-            return bool(value == cluster.auth)
         case "archive":
             return bool(value == (former / "archive").as_uri())
         case "region_archives":
@@ -93,7 +94,7 @@ def _is_generated(name: str, value: Any, folder: Path, former: Path, cluster: Cl
         case "join_token" | "regions_token":
             files = (place / "join-token" for place in (folder, folder.parent))
             return any(path.is_file() and path.read_text() == value for path in files)
-        case "key_file" if Path(value).match(f"trizone/{cluster.cluster_id}.key"):  # the default
+        case "key_file" if Path(value).match(f"trizone/{cluster_id}.key"):  # the default
             return True
         case "key_file" | "credentials_file":  # without these, fewer users get in
             return not os.path.exists(value)

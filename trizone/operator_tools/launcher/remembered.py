@@ -106,7 +106,7 @@ def _stored(root: Path, folder: Path) -> dict[str, str]:
     directory = DataDirectory(folders[0])
     if (stored := directory.settings()) is not None or (cluster := directory.cluster()) is None:
         return stored or {}
-    former_folder, chosen = chosen_settings(directory.path, cluster)
+    former_folder, chosen = chosen_settings(directory.path, cluster.cluster_id, cluster.auth)
     former_root = former_folder if root == folder else former_folder.parent
     return _portable(chosen, former_root) | {_PLACE: str(former_root)}
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.integration.regions.calls import EAST, create
-from tests.integration.regions.test_one_endpoint import client
+from tests.integration.regions.calls import create
+from tests.support.endpoint import connect
 from tests.support.launching import finished, running, version_at
 from tests.support.waiting import eventually
 from trizone.cluster.process import EXIT_CANNOT_START
@@ -22,11 +22,11 @@ def test_the_account_and_the_archive_outlast_a_plain_start(tmp_path, commit):
     settings = (f"--set=account_id={ACCOUNT}", f"--set=archive={archive.as_uri()}")
     command = [*version_at(commit, tmp_path / "old"), "up"] if commit else None
     with running(*options, *settings, command=command) as up:
-        name = create(client(up.endpoint(), EAST))
+        name = create(connect(up.endpoint()))
     with running(*options) as up:
         said = up.line_with("remembers")
         assert said.startswith(f"{data} remembers account_id={ACCOUNT}, archive={archive.as_uri()}. --unset")
-        assert ACCOUNT in client(up.endpoint(), EAST).describe_table(TableName=name)["Table"]["TableArn"]
+        assert ACCOUNT in connect(up.endpoint()).describe_table(TableName=name)["Table"]["TableArn"]
         (other := tmp_path / "other.toml").write_text(
             'account_id = "222222222222"\n'
             + "".join(f'{name} = "127.0.0.1:0"\n' for name in ("listen", "own_listen", "metrics_listen"))
