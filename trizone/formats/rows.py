@@ -85,8 +85,8 @@ class FileRow(msgspec.Struct, omit_defaults=True):
     """`item` is the key of an item to delete."""
     key_names: tuple[str, ...] = ()
     """For a change from a stream or an incremental export, the key attributes of its table."""
-    time: str = ""
-    """The time of a stream record, in a form that sorts as text."""
+    time: float = 0
+    """The time of a stream record in epoch seconds, or 0 if it is unknown."""
     table: str = ""
     """The table that the file names for this row."""
     request: tuple[str, dict[str, Any]] | None = None

@@ -8,11 +8,14 @@ line in the file, for messages.
 """
 
 from base64 import b64decode
+from contextlib import suppress
+from datetime import UTC, datetime
 from typing import Any, Final
 
 from trizone.formats.json_items import JsonItems
 from trizone.formats.rows import FileRow, names_in
 
+_SECONDS_MAX: Final = 1e11  # in milliseconds, this is the year 1973
 ACTIONS: Final = {
     "put": "PutItem",
     "putrequest": "PutItem",
@@ -113,10 +116,21 @@ def stream_row(items: JsonItems, line: int, value: object) -> FileRow:
     item = items.item(line, change.get("keys" if deleted else "newimage"))
     if "recordformat" in record:  # it is from Kinesis
         item = _decoded_once({"M": item})["M"]
-    whole, dot, fraction = str(change.get("approximatecreationdatetime") or "").partition(".")
-    time = whole.zfill(32) + dot + fraction if whole else ""  # padded, so that it sorts as text
+    time = _epoch_seconds(str(change.get("approximatecreationdatetime")))
     table = table_name_of(str(record.get("tablename") or record.get("eventsourcearn") or ""))
     return FileRow(line, item, deleted=deleted, key_names=names_in(change.get("keys")), time=time, table=table)
+
+
+def _epoch_seconds(text: str) -> float:
+    """Return the time in an ISO date or a number of seconds, milliseconds or microseconds, or 0 for anything else."""
+    with suppress(ValueError):
+        number = float(text)
+        return next((number / unit for unit in (1, 1e3, 1e6) if 0 < number / unit < _SECONDS_MAX), 0)
+    try:
+        moment = datetime.fromisoformat(text)
+    except ValueError:
+        return 0
+    return moment.replace(tzinfo=moment.tzinfo or UTC).timestamp()
 
 
 def _decoded_once(value: Any) -> Any:

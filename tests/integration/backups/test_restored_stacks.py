@@ -336,6 +336,16 @@ def test_a_restored_stream_has_exact_ends(site):
         assert (stream.dated_shards, stream.exact_ends) == (True, True)
 
 
+def test_a_mapping_whose_stream_had_ended_does_not_fail_a_restore(site):
+    with site.cluster("old") as client:
+        site.deploy("shop", Orders=STREAMING, Audit=samples.mapping())
+        client.delete_table(TableName="orders")
+        client.get_waiter("table_not_exists").wait(TableName="orders", WaiterConfig={"Delay": 0.1, "MaxAttempts": 300})
+        site.command("cluster", "backup", "nightly")
+    with site.cluster("new"):
+        assert "the backup has no table with its stream" in site.command("cluster", "restore", "nightly")
+
+
 def test_a_restore_that_leaves_out_a_mapping_fails(site, monkeypatch):
     def refuse(*_):
         raise limit_exceeded("There are too many mappings")

@@ -225,6 +225,25 @@ def test_changes_follow_the_numbers_of_their_files_and_are_checked_by_time(clien
     assert (code, scan(client, names[1])) == (0, [item("a")])
 
 
+@pytest.mark.parametrize(
+    ("earlier", "later"),
+    [
+        ("1.47949974E9", "1.479499741E9"),
+        ("1479499740000", "1479499741"),
+        ("1479499740000000", "1479499741000"),
+        ('"2026-10-25T02:50:00+02:00"', '"2026-10-25T02:10:00+01:00"'),
+    ],
+)
+def test_the_later_change_wins_however_times_are_written(client, load, tmp_path, names, earlier, later):
+    def record(time, value):
+        change = {"Keys": item("a"), "NewImage": item("a") | {"v": {"S": value}}, "ApproximateCreationDateTime": "?"}
+        return json.dumps({"eventName": "MODIFY", "dynamodb": change}).replace('"?"', time)
+
+    (tmp_path / "a.jsonl").write_text("\n".join([record(earlier, "old"), record(later, "new"), record(earlier, "old")]))
+    assert load(tmp_path, "--key", "id", "--name", names[0])[0] == 0
+    assert scan(client, names[0]) == [item("a") | {"v": {"S": "new"}}]
+
+
 def test_lines_of_incremental_exports_replace_items_only_under_their_own_key(client, load, tmp_path, names):
     old, new = item("a") | {"v": {"S": "old"}}, item("a") | {"v": {"S": "new"}}
     saved(tmp_path / "2.json", old)

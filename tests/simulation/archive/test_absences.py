@@ -115,7 +115,7 @@ def test_a_restore_is_incomplete_if_a_lost_manifest_may_have_named_newer_changes
                 objects[key] = encode_document(replace(decode_document(key, data, TableManifest), previous=""))
         source, problem = await TablePast(folder.store, folder.root, table, {}, None).choose(read_data=False)
         assert source is not None
-        assert (folder.manifests in problem) == (cause != "unfinished upload")
+        assert (folder.manifests in problem) == (cause == "lost manifest")
         assert bool(await damage_in(folder.store)) == (cause == "lost manifest")
 
     run(story)

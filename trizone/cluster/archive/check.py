@@ -98,10 +98,10 @@ class TableCheck:
         last = periods[-1].last if periods else time
         return self.folder.moment(found.manifest, last) if last < time else None
 
-    async def check_manifests(self) -> None:
+    async def check_manifests(self, *, may_lack_one: bool = False) -> None:
         """Note the damage to the table's manifests, also if another one makes up for it."""
         folder = self.folder
-        if await folder.lacks_manifest():
+        if not may_lack_one and await folder.lacks_manifest():
             self.damage.setdefault(folder.manifests, LACKS_MANIFEST)
         for name in await names_in(folder.store, folder.manifests, names.OBJECT):
             try:

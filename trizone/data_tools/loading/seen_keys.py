@@ -31,7 +31,7 @@ class SeenKeys:
         """Forget a row that was deleted or changed on purpose."""
         self._execute("DELETE FROM rows WHERE key = ?", _key_digest(table, key))
 
-    def is_outdated(self, table: str, key: bytes, time: str) -> bool:
+    def is_outdated(self, table: str, key: bytes, time: float) -> bool:
         """Remember the time of a change, and return whether a later change of its key came before it."""
         statement = "INSERT INTO changes VALUES (?1, ?2) ON CONFLICT (key) DO UPDATE SET time = ?2 WHERE time <= ?2"
         return not self._execute(statement, _key_digest(table, key), time).rowcount

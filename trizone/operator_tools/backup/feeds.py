@@ -25,6 +25,8 @@ from trizone.operator_tools.backup.rows import RelayedRows
 
 DISABLED_BY_RESTORE: Final = "A cluster restore has disabled it; enable it to send changes again"
 
+_NO_STREAM = "the backup has no table with its stream"
+
 
 def disabled_destinations(table: Table, translation: Translation) -> tuple[KinesisDestination, ...]:
     """Return the table's Kinesis destinations with new ARNs. The active one is disabled, and none has records."""
@@ -83,7 +85,8 @@ class MappingRestore:
         if stored is None:
             reason = self._missing_source(former) or await self._store(new)
         if reason:
-            is_wanted = not listing.has("table", former.table_name, "left out")  # as one created after the time
+            # Nothing is missing if its stream had ended before the backup, or its table was created after the time.
+            is_wanted = reason != _NO_STREAM and not listing.has("table", former.table_name, "left out")
             listing.add("mapping", name, "failed" if is_wanted else "left out", f"left out, because {reason}")
         elif stored is not None and stored.enabled:
             listing.add("mapping", name, "restored", "restored earlier, and enabled since")
@@ -114,7 +117,7 @@ class MappingRestore:
         """Return why the mapping has no stream here, or ""."""
         label = next((self._translation.labels.get(each) for each in streams_in(former.stream_arn)), None)
         if label is None:
-            return "the backup has no table with its stream"
+            return _NO_STREAM
         if (table := self._restored.get(former.table_name)) is None:
             return "its table was not restored"
         return "" if table.stream and table.stream.label == label else "its stream was disabled after the restore"

@@ -164,18 +164,14 @@ class TablePast:
     async def _has_lost_changes(self, check: TableCheck, found: FoundManifest) -> bool:
         """Return whether the folder has newer objects than this manifest, and a lost one may have named them.
 
-        If no manifest is lost, they are an upload that had not ended. Manifests up to release 0.7.0 cannot show that.
+        If no manifest is lost, they are an upload that had not ended. Manifests up to release 0.7.0 show no loss.
         """
         folder = self._folder
         if not any(name > found.name for name in await names_in(folder.store, folder.data, OBJECT)):
             return False
-        if await folder.lacks_manifest():
+        if is_lost := await folder.lacks_manifest():
             check.damage[folder.manifests] = LACKS_MANIFEST
-        elif await folder.predecessor(found.name) == "":
-            check.damage[folder.manifests] = "older than the table's data"
-        else:
-            return False
-        return True
+        return is_lost
 
     async def _last_intact(
         self, check: TableCheck, manifest: TableManifest, in_window: int, limit: int

@@ -186,7 +186,8 @@ class ArchiveCheck:
             self._report.damage[entry.key] = MISSING
             self._add(Finding(entry.root, "cluster backup", "", entry.name, entry.full_name, None, "no"))
         for check in self._checks.values():
-            await check.check_manifests()
+            # A running cluster needs no manifest in a former one's folder, and could not write it again.
+            await check.check_manifests(may_lack_one=cluster is not None and check.folder.root != cluster.root)
         for entry in states:
             self._add(await self._latest_state(entry, is_running=cluster is not None))
         for check in self._checks.values():

@@ -65,8 +65,6 @@ class UpOptions:
     """The settings that the data directory remembers."""
     taken: Mapping[str, str] = field(default_factory=dict)
     """Those of them that this start takes over. They are part of `settings`."""
-    left_to_original: Sequence[str] = ()
-    """The settings that the directory has dropped because it is a copy."""
     host: str = HOST
     """The endpoint's IPv4 address or name. All other ports stay on loopback."""
     detach: bool = False

@@ -7,6 +7,7 @@ directory never uses its original's files. `root` is that directory. `folder` is
 import os
 import re
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
@@ -20,7 +21,7 @@ from trizone.migration.last_start import chosen_settings
 from trizone.migration.retired_settings import without_retired
 from trizone.operator_tools.launcher.options import UpOptions
 from trizone.toolkit.client.users import KEY_VARIABLE
-from trizone.toolkit.local.data_directory import DataDirectory
+from trizone.toolkit.local.data_directory import DataDirectory, clusters_in
 
 _ROOT, _ROOT_URL = "{data}", "{data-url}"
 _PLACE: Final = "written in"
@@ -39,16 +40,21 @@ def with_remembered(options: UpOptions, root: Path, folder: Path) -> UpOptions:
     if options.key_file is None and (named := os.environ.get(KEY_VARIABLE)):
         options = replace(options, key_file=Path(named))
     given, stored = _given(options), _stored(root, folder)
-    left = _of_original(stored, Path(stored.pop(_PLACE, root)), root)
-    former = without_retired({name: _expanded(value, root) for name, value in stored.items() if name not in left})
+    original = Path(stored.pop(_PLACE, root))
+    shared = _shared_places(stored) if _is_copy(root, original) else []
+    if undecided := [name for name in shared if name not in given and name not in options.unset]:
+        raise CommandError(
+            f"{root} is a copy of {original}, and would use its {' and '.join(undecided)}. Give the copy its own with "
+            "--set, such as a copy of the archive, or forget each with --unset NAME."
+        )
+    former = without_retired({name: _expanded(value, root) for name, value in stored.items() if name not in shared})
     replaced = {*given, *options.unset}
     if options.auth:
         replaced.add("auth")
     taken = {name: value for name, value in former.items() if name not in replaced}
     _check_account(former, taken | given, folder)
     key_file = options.key_file or (Path(taken["key_file"]) if taken.get("key_file") else None)
-    settings, left = taken | dict(options.settings), [name for name in left if name not in given]
-    return replace(options, settings=settings, key_file=key_file, former=former, taken=taken, left_to_original=left)
+    return replace(options, settings=taken | dict(options.settings), key_file=key_file, former=former, taken=taken)
 
 
 def keep_former(options: UpOptions, root: Path, directory: DataDirectory) -> None:
@@ -65,20 +71,26 @@ def keep_current(options: UpOptions, root: Path, directory: DataDirectory) -> No
 
 
 def describe_taken(options: UpOptions, folder: Path) -> str:
-    """Return the lines that name the settings which came from the folder, or "" if there are none."""
+    """Return the line that names the settings which came from the folder, or "" if there are none."""
     shown = [name if _is_secret(name, value) else f"{name}={value}" for name, value in sorted(options.taken.items())]
-    lines = [f"{folder} remembers {', '.join(shown)}. --unset NAME removes a setting."] if shown else []
-    if left := options.left_to_original:
-        lines.append(f"{folder} is a copy, so it does not use its original's {', '.join(left)}, unless you --set that.")
-    return "\n".join(lines)
+    return f"{folder} remembers {', '.join(shown)}. --unset NAME removes a setting." if shown else ""
 
 
-def _of_original(stored: Mapping[str, str], former_root: Path, root: Path) -> list[str]:
-    """Return the settings that lead to shared places outside, if the directory's original is still at its place."""
-    has_original = any(former_root.glob("cluster.json")) or any(former_root.glob("*/cluster.json"))
-    if not has_original or former_root.samefile(root):
-        return []
-    return [name for name in _NOT_FOR_A_COPY if stored.get(name) and _ROOT_URL not in stored[name]]
+def _is_copy(root: Path, former_root: Path) -> bool:
+    """Return whether the directory's cluster is also at the directory's former place. Otherwise it has moved."""
+
+    def ids(path: Path) -> set[str]:
+        return {cluster.cluster_id for each in clusters_in(path) if (cluster := each.cluster())}
+
+    with suppress(OSError, CommandError):  # nothing readable is left there
+        return not former_root.samefile(root) and bool(ids(root) & ids(former_root))
+    return False
+
+
+def _shared_places(stored: Mapping[str, str]) -> list[str]:
+    """Return the settings with which a cluster writes to a place outside its directory."""
+    places = {name: stored.get(name, "") for name in _NOT_FOR_A_COPY}
+    return [name for name, place in places.items() if "://" in place and _ROOT_URL not in place]
 
 
 def _is_secret(name: str, text: str) -> bool:

@@ -54,14 +54,18 @@ def test_a_copy_does_not_use_an_archive_inside_its_original(tmp_path, is_older):
 
 
 @pytest.mark.parametrize("is_older", [False, True])
-def test_a_copy_forgets_shared_places_and_a_moved_directory_keeps_them(tmp_path, is_older):
+def test_a_copy_must_decide_on_shared_places_and_a_moved_directory_keeps_them(tmp_path, is_older):
     shared = {"archive": "file:///mnt/backups", "lambda_endpoint": "http://127.0.0.1:3001"}
     start(data := tmp_path / "data", log_level="debug", **shared)
     if is_older:
         (data / "settings.json").unlink()
     shutil.copytree(data, copy := tmp_path / "copy")
-    assert "does not use its original's archive, lambda_endpoint" in describe_taken(start(copy), copy)
-    assert start(data.rename(tmp_path / "moved")).settings == {"log_level": "debug", **shared}
+    with pytest.raises(CommandError, match="would use its archive and lambda_endpoint"):
+        start(copy)
+    start(copy, unset=list(shared))
+    moved = data.rename(tmp_path / "moved")
+    start(data)  # another cluster takes its place
+    assert start(moved).settings == {"log_level": "debug", **shared}
     assert start(copy).settings == {"log_level": "debug"}
 
 
