@@ -65,8 +65,9 @@ tests:
     interval: 1m
     external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
-      - { series: 'trizone_router_requests_total{status="200"}', values: "0+9900x50" }
-      - { series: 'trizone_router_requests_total{status="500"}', values: "0+100x50" }
+      - { series: 'trizone_router_info{instance="r1"}', values: "1x50" }
+      - { series: 'trizone_router_requests_total{instance="r1",status="200"}', values: "0+9900x50" }
+      - { series: 'trizone_router_requests_total{instance="r1",status="500"}', values: "0+100x50" }
     alert_rule_test:
       - eval_time: 45m
         alertname: TrizoneErrorBudgetBurnsFast
@@ -78,8 +79,9 @@ tests:
   - name: TrizoneErrorBudgetBurnsFast stays silent
     interval: 1m
     input_series:
-      - { series: 'trizone_router_requests_total{status="200"}', values: "0+99995x50" }
-      - { series: 'trizone_router_requests_total{status="500"}', values: "0+5x50" }
+      - { series: 'trizone_router_info{instance="r1"}', values: "1x50" }
+      - { series: 'trizone_router_requests_total{instance="r1",status="200"}', values: "0+99995x50" }
+      - { series: 'trizone_router_requests_total{instance="r1",status="500"}', values: "0+5x50" }
     alert_rule_test:
       - eval_time: 45m
         alertname: TrizoneErrorBudgetBurnsFast
@@ -88,8 +90,9 @@ tests:
     interval: 1m
     external_labels: { runbook: "https://docs.example.com/runbook" }
     input_series:
-      - { series: 'trizone_router_requests_total{status="200"}', values: "0+9990x50" }
-      - { series: 'trizone_router_requests_total{status="500"}', values: "0+10x50" }
+      - { series: 'trizone_router_info{instance="r1"}', values: "1x50" }
+      - { series: 'trizone_router_requests_total{instance="r1",status="200"}', values: "0+9990x50" }
+      - { series: 'trizone_router_requests_total{instance="r1",status="500"}', values: "0+10x50" }
     alert_rule_test:
       - eval_time: 35m
         alertname: TrizoneErrorBudgetBurnsSlowly
@@ -101,8 +104,9 @@ tests:
   - name: TrizoneErrorBudgetBurnsSlowly stays silent
     interval: 1m
     input_series:
-      - { series: 'trizone_router_requests_total{status="200"}', values: "0+99998x50" }
-      - { series: 'trizone_router_requests_total{status="500"}', values: "0+2x50" }
+      - { series: 'trizone_router_info{instance="r1"}', values: "1x50" }
+      - { series: 'trizone_router_requests_total{instance="r1",status="200"}', values: "0+99998x50" }
+      - { series: 'trizone_router_requests_total{instance="r1",status="500"}', values: "0+2x50" }
     alert_rule_test:
       - eval_time: 35m
         alertname: TrizoneErrorBudgetBurnsSlowly

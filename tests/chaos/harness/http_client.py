@@ -21,7 +21,7 @@ TIMEOUT_S = 60.0
 RETRYABLE = frozenset({500, 502, 503, 504})
 _OF_STREAMS = frozenset({"DescribeStream", "GetShardIterator", "GetRecords"})
 _AUTHORIZATION = (
-    "AWS4-HMAC-SHA256 Credential={key}/20260101/us-east-1/dynamodb/aws4_request, "
+    "AWS4-HMAC-SHA256 Credential={key}/20260101/local/dynamodb/aws4_request, "  # no region has this name
     "SignedHeaders=host;x-amz-date;x-amz-target, Signature=" + "0" * 64
 )
 

@@ -50,7 +50,7 @@ class ZonedLauncher(Launcher):
             settings = msgspec.structs.replace(settings, listen=record.address, metrics_listen=record.metrics)
             if isinstance(settings, StorageNodeSettings) and told != record.address:
                 settings = msgspec.structs.replace(settings, advertise=told)
-        child = super()._child(replace(member, settings=settings | {"join_token": "only-for-these-namespaces"}))
+        child = super()._child(replace(member, settings=settings))
         if record.role == "storagenode":
             child.command = _in_namespace(child.command, self.network.zones[str(record.zone)]["namespace"])
         return child

@@ -43,7 +43,7 @@ def is_open(shard):
 
 
 def rollover(node, lifetime, retention, clock=None):
-    return ShardRollover(clock or node.clock, node.hosted_all, lambda: node.topology, lifetime, retention)
+    return ShardRollover(clock or node.clock, node.hosted_all, lifetime, retention)
 
 
 def roll(cluster, arn):

@@ -70,7 +70,7 @@ def test_mappings_of_an_earlier_stream_stay_listed(session, api):
 
 
 @pytest.mark.parametrize(
-    ("kind", "status", "words"), [("AccessDeniedException", 403, "policies"), ("HttpError", 404, "earlier")]
+    ("kind", "status", "words"), [("AccessDeniedException", 403, "policies"), ("HttpError", 404, "does not list")]
 )
 def test_refusals_are_explained(session, api, monkeypatch, kind, status, words):
     def refuse(*_, **__):

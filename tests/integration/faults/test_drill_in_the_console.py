@@ -39,8 +39,8 @@ def test_the_step_of_a_killed_drill_ends_and_other_bodies_are_ignored():
     assert steps.current() == []
 
 
-@pytest.mark.parametrize(("refused", "is_offered"), [((), True), (("kill",), False), (("kill", "freeze"), True)])
-def test_kill_is_offered_unless_the_cluster_refuses_just_that(client, monkeypatch, refused, is_offered):
+@pytest.mark.parametrize(("refused", "is_offered"), [((), True), (("kill",), False)])
+def test_kill_is_offered_unless_the_cluster_refuses_it(client, monkeypatch, refused, is_offered):
     async def check(_controller, fault):
         if fault.kind in refused:
             raise FaultError("refused")

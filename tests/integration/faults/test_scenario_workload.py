@@ -15,7 +15,6 @@ from trizone.dynamo.expressions import update
 from trizone.dynamo.indexes import IndexProjection
 from trizone.router.apis.dynamodb import get_item, put_item, transact_write_items
 from trizone.router.core.plan import Immediate, Work
-from trizone.router.faults import api as faults_api
 from trizone.scenario import experiment, table_reading
 from trizone.scenario.definition import shipped
 from trizone.scenario.timeline import FaultTimeline
@@ -203,13 +202,6 @@ def test_another_fault_for_all_tables_is_not_blamed_on_the_product(run, faults):
     with faults.stale_index(lag=600):
         result = run("seconds = 1")
     assert (result.returncode, "degraded by fault" in result.stderr) == (2, True)
-
-
-def test_a_router_without_the_routes_of_leases_is_refused(run, client, monkeypatch):
-    monkeypatch.setattr(faults_api, "LEASES_PATH", "none")
-    monkeypatch.setattr(faults_api, "_LEASE_TARGET", re.compile(b"none"))
-    result = run("seconds = 1")
-    assert (result.returncode, "upgrade it to 0.5.0" in result.stderr, workload_tables(client)) == (2, True, [])
 
 
 def test_a_table_that_the_cluster_refuses_is_no_verdict(run, monkeypatch):

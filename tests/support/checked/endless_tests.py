@@ -4,7 +4,7 @@ import pytest
 
 import batches
 import endless
-from shop_tests import stored
+from shop_tests import empty, stored
 
 
 def test_spinning(empty):

@@ -6,7 +6,7 @@ import aioboto3
 
 import other_clients as programs
 from other_clients import run
-from shop_tests import NAMES, each, stored
+from shop_tests import NAMES, each, empty, filled, stored
 
 
 @each([programs.write_once, programs.write_with_the_writer])

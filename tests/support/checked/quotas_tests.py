@@ -3,7 +3,7 @@
 import pytest
 
 import quotas
-from shop_tests import each
+from shop_tests import each, empty
 
 LIMIT = 8
 

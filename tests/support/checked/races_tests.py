@@ -5,7 +5,7 @@ import inspect
 
 import races
 from shop import table
-from shop_tests import each, stored
+from shop_tests import each, empty, filled, stored
 
 
 @each(races.ADDERS)

@@ -3,7 +3,7 @@
 import pages
 import weakly_tested
 from shop import key, table
-from shop_tests import NAMES, each, stored
+from shop_tests import NAMES, each, empty, filled, stored
 
 
 @each([*weakly_tested.WITH_ONE_ITEM, pages.list_in_a_loop])

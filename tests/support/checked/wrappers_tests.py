@@ -1,7 +1,7 @@
 """Tests of wrappers.py."""
 
 import wrappers
-from shop_tests import NAMES, each, stored
+from shop_tests import NAMES, each, empty, filled, stored
 
 
 @each(wrappers.LISTERS)
