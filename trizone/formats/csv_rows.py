@@ -83,13 +83,12 @@ def _find_header(lines: list[str], options: ReadOptions) -> tuple[int, str]:
 def _delimiter_below_header(lines: list[str], options: ReadOptions) -> str:
     """Return the delimiter that gives the first row as many cells as `options.header` has. Raises FileError."""
     if not has_keys(options.header, options.keys, exactly=False):
-        raise FileError(f"--header does not name the key columns ({', '.join(options.keys)})")
+        raise FileError(f"--header does not name the key columns ({', '.join(options.keys)}) between its commas")
     unquoted = re.sub('"[^"]*"', "x", "".join(line for line in lines if line.strip()))
     first_row = re.split("[\r\n]", unquoted, maxsplit=1)[0]
-    for delimiter in options.delimiter or _USUAL_DELIMITERS:
-        if first_row.count(delimiter) + 1 == len(options.header):
-            return delimiter
-    return options.delimiter or ","
+    candidates = [each for each in options.delimiter or _USUAL_DELIMITERS if each in first_row]
+    fitting = [each for each in candidates if first_row.count(each) + 1 == len(options.header)]
+    return next(iter(fitting or candidates), options.delimiter or ",")
 
 
 class _Lines:

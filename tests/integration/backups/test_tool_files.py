@@ -244,6 +244,21 @@ def test_the_later_change_wins_however_times_are_written(client, load, tmp_path,
     assert scan(client, names[0]) == [item("a") | {"v": {"S": "new"}}]
 
 
+def test_a_header_option_hides_neither_a_wrong_encoding_nor_further_columns(load, tmp_path, names):
+    (path := tmp_path / "a.csv").write_bytes("1;北京\n".encode("gbk"))
+    options = ("--key", "编号", "--encoding", "cp1252")
+    assert "was read as '±±¾©'" in load(path, "--name", names[0], "--header", "编号,城市", *options)[1]
+    assert load(path, "--name", names[1], "--header", "编号", *options)[0] != 0
+
+
+@pytest.mark.parametrize(("name", "text"), [("a.csv", "id\n1\n"), ("a.jsonl", '{"id": "1"}\n')])
+@pytest.mark.parametrize("encoding", ["utf-32-le", "utf-32-be"])
+def test_utf32_is_refused_with_the_remedy(load, tmp_path, names, name, text, encoding):
+    (tmp_path / name).write_bytes(f"\ufeff{text}".encode(encoding))
+    code, output = load(tmp_path / name, "--name", names[0], "--key", "id")
+    assert (code != 0, "save the file as UTF-8" in output) == (True, True), output
+
+
 def test_lines_of_incremental_exports_replace_items_only_under_their_own_key(client, load, tmp_path, names):
     old, new = item("a") | {"v": {"S": "old"}}, item("a") | {"v": {"S": "new"}}
     saved(tmp_path / "2.json", old)

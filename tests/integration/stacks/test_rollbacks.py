@@ -415,6 +415,14 @@ def test_a_role_in_a_policy_gets_a_placeholder(stack, added, expected):
     assert statements(stack) == [DENY, *expected]
 
 
+def test_a_policys_first_unknown_value_is_named_although_a_later_one_is_given(stack):
+    statement = DENY | {"Action": UNKNOWN, "Resource": {"Fn::ImportValue": "later"}}
+    body = json.dumps({"Resources": {"Orders": table(**policy(statement))}})
+    given = [{"ParameterKey": "later", "ParameterValue": "*"}]
+    with pytest.raises(ClientError, match="as the parameter missing"):
+        stack.api.create_stack(StackName=stack.name, TemplateBody=body, Parameters=given)
+
+
 @pytest.mark.rotating_repeats
 @pytest.mark.parametrize(
     "unknown",

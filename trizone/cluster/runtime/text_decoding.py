@@ -55,6 +55,8 @@ def decoded_pieces(file: io.BufferedIOBase, encoding: str = "") -> Iterator[str]
     while is_valid and not is_final:
         data = file.read1(PIECE_BYTES)
         is_final = not data
+        if not last and data.startswith(codecs.BOM_UTF32_LE):  # which begins like the mark of UTF-16
+            raise EncodingError(1, "UTF-8 or UTF-16")
         try:
             text = decoder.decode(data, is_final)
         except UnicodeError as error:

@@ -202,6 +202,7 @@ class _Import:
             count = 0
             home = self._survey.homes.get(path, "")
             needs_sample = bool(self._options.encoding) and kind != "XLSX"
+            has_header = bool(self._options.header) and kind == "CSV"
             for count, row in enumerate(self._rows(path, kind, findings), 1):
                 if count == 1 and (row.error or kind == "CSV"):
                     cause = content_of(path).cause  # what the file is, if it has a format that cannot be imported
@@ -217,7 +218,8 @@ class _Import:
                 if is_left_out and not may_be_any_table:
                     continue
                 if write := self._write(path, row, route, findings):
-                    if needs_sample and (sample := _first_non_ascii(row.item)):
+                    # With --header, the names are not from the file.
+                    if needs_sample and (sample := _first_non_ascii([*row.item.values()] if has_header else row.item)):
                         needs_sample = False
                         sentence = self._reporter.with_archive_path(f"{path}:{row.line} was read as {sample!r}.")
                         self._counts[self._name_for(route)].samples.append(sentence)

@@ -160,7 +160,9 @@ class StackTemplate:
         values = {name: names.given.get(name, each.default) for name, each in names.declared.items()}
         self.parameter_values = {name: value for name, value in values.items() if value is not None}
         self.missing = [name for name, value in values.items() if value is None]
-        self.unused = sorted(names.given.keys() - names.declared.keys() - names.stood_in)
+        # A policy is read only up to its first unknown value, so a later one's parameter would seem unused.
+        unused = sorted(names.given.keys() - names.declared.keys() - names.stood_in)
+        self.unused = [] if self._omitted_policies else unused
         self.imports = sorted(names.imports)
 
     @property

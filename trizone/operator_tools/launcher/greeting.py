@@ -131,7 +131,7 @@ def _encryption(clusters: Sequence[Started], options: UpOptions) -> str:
 def _archive(options: UpOptions) -> str:
     if options.ephemeral or "archive" in options.settings:
         return ""
-    return "Backups go to the data directory: they undo mistakes, not a lost disk. --set archive=URL moves them."
+    return "Backups go to the data directory: they undo mistakes, not a lost disk. See `trizone manual backups`."
 
 
 def _next_steps(status: Sequence[str], data: Path, options: UpOptions) -> str:

@@ -116,7 +116,14 @@ def _stored(root: Path, folder: Path) -> dict[str, str]:
     if not folders or (root == folder and folders != [folder]):
         return {}
     directory = DataDirectory(folders[0])
-    if (stored := directory.settings()) is not None or (cluster := directory.cluster()) is None:
+    try:
+        for name in (stored := directory.settings()) or ():
+            if name != _PLACE:
+                check_name(name)
+    except (CommandError, SettingsError) as error:
+        remedy = f"Correct {directory.path / 'settings.json'}, or delete it to take the settings of the last start."
+        raise CommandError(f"{error} {remedy}") from None
+    if stored is not None or (cluster := directory.cluster()) is None:
         return stored or {}
     former_folder, chosen = chosen_settings(directory.path, cluster.cluster_id, cluster.auth)
     former_root = former_folder if root == folder else former_folder.parent

@@ -69,6 +69,16 @@ def test_a_copy_must_decide_on_shared_places_and_a_moved_directory_keeps_them(tm
     assert start(copy).settings == {"log_level": "debug"}
 
 
+@pytest.mark.parametrize("content", ["", '{"log_levle": "info"}', "[]"])
+def test_damaged_settings_can_be_deleted(tmp_path, content):
+    start(tmp_path, log_level="debug")
+    (tmp_path / "settings.json").write_text(content)
+    with pytest.raises(CommandError, match=r"Correct .*settings.json, or delete it"):
+        start(tmp_path)
+    (tmp_path / "settings.json").unlink()
+    assert start(tmp_path).settings == {"log_level": "debug"}
+
+
 def test_the_key_file_of_the_environment_is_remembered(tmp_path, monkeypatch):
     monkeypatch.setenv("TRIZONE_KEY_FILE", str(tmp_path / "key"))
     start(tmp_path / "data")
