@@ -12,7 +12,8 @@ from tests.support.mutants.suites import MutantTests
 from tests.support.samples.regional import tombstones
 from tests.support.simulated.machine import START_OF_TIME
 from tests.support.waiting import until
-from trizone.storagenode.state.regional import _request_error
+from trizone.dynamo.errors import ApiError
+from trizone.storagenode.state.regional import AHEAD, _is_ahead, _request_error
 
 HOUR_S = 3600
 YEAR_S = 365 * 24 * HOUR_S
@@ -159,12 +160,17 @@ def test_early_expiry_stays_in_its_region_until_the_clocks_are_corrected():
     run(story, EAST, WEST, settings={"ttl_sweep_interval": 0.5})
 
 
+def refusing_the_future(write, table, wall_ms):
+    ahead = any(_is_ahead(max(row.stamp, row.clock), wall_ms) for row in write.rows)
+    return _request_error(write, table, wall_ms) or (ApiError(AHEAD, "It is ahead") if ahead else None)
+
+
 MUTANTS = Mutants(lambda _, offset_s: test_a_region_with_wrong_clocks_leaves_no_harm(offset_s, False))
 MUTANTS.add(
     "future stamps are refused",
     8 * HOUR_S,
     "in assert_everywhere",
-    replaced("trizone.storagenode.state.regional", "_request_error", lambda *given: _request_error(*given[:3], False)),
+    replaced("trizone.storagenode.state.regional", "_request_error", refusing_the_future),
 )
 MUTANTS.add(
     "no rewind",

@@ -282,7 +282,7 @@ def _exports(
     reached = base.export_time  # the time that the chosen exports cover; empty without a full export
     for path in dict.fromkeys(folder / SCHEMA_FILE for folder in (base_folder, root)):
         if source.schema is None and is_file(path):
-            source.reporter.warn(f"{path}: skipped, because it is broken: it has no KeySchema")
+            source.reporter.warn_incomplete(f"{path}: skipped, because it is broken: it has no KeySchema")
     if reached:
         listed = _add_export(source, base_folder / FILES, base_folder / "data", base)
         _add_unlisted(source, base_folder / "data", listed)

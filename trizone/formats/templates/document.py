@@ -36,6 +36,7 @@ _ADVICE_BY_MISTAKE: Final = {
 }
 _TABLE: Final = re.compile("'Type': 'AWS::(DynamoDB::|Serverless::SimpleTable)")
 """Finds a table in the `str()` of a parsed value."""
+_SAFEGUARD: Final = re.compile("'(ResourcePolicy|DeletionPolicy|UpdateReplacePolicy|DeletionProtectionEnabled)'")
 _MAX_WARNINGS: Final = 20
 _MAX_ERROR_STEPS: Final = 6
 """How much of its path a parsing error shows."""
@@ -264,15 +265,25 @@ class _TreeBuilder:
             if key == "<<":
                 parent.merged += listed(value)
             else:
-                # A repeated key only gets a warning, unless it overwrites a table, which an update would then delete.
                 if key in parent.value:
-                    reason = f"The key is also on line {parent.value.places[key][1]}"
-                    if parent.value[key] != value and _TABLE.search(str(parent.value[key])):
-                        raise self.error(f"{reason}, whose table would be lost; join or rename the two.", line)
-                    if len(self.warnings) < _MAX_WARNINGS:
-                        self.warnings.append(str(self.error(f"{reason}; the last one counts.", line)))
+                    self._check_repeated(parent.value, key, value, line)
                 parent.value.put(key, value, (self.file, line))
             parent.key = None
+
+    def _check_repeated(self, mapping: LinedDict, key: str, value: Any, line: int) -> None:
+        """Warn of a repeated key. Raises TemplateError if it overwrites a table, or a safeguard in a file.
+
+        A stored template has no file, and must stay readable.
+        """
+        reason = f"The key is also on line {mapping.places[key][1]}"
+        warning = self.error(f"{reason}; the last one counts.", line)
+        if mapping[key] != value:
+            if _TABLE.search(lost := str(mapping[key])):
+                raise self.error(f"{reason}, whose table would be lost; join or rename the two.", line)
+            if self.file and _SAFEGUARD.search(f"{warning.path}{lost}"):
+                raise self.error(f"{reason}, whose safeguard would be lost; join the two.", line)
+        if len(self.warnings) < _MAX_WARNINGS:
+            self.warnings.append(str(warning))
 
 
 def _tagged(tag: str, value: Any) -> Any:

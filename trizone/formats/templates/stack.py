@@ -49,9 +49,7 @@ _POLICIES: Final = {
     "UpdateReplacePolicy": ("Delete", "Retain"),
 }
 # The properties that are left out if their value is unknown.
-_OPTIONAL: Final = (
-    "DestinationConfig", "KmsKeyArn", "ImportSourceSpecification", "KinesisStreamSpecification",
-)  # fmt: skip
+_OPTIONAL: Final = ("DestinationConfig", "KmsKeyArn", "KinesisStreamSpecification")
 
 
 class TemplateResource(NamedTuple):
@@ -234,8 +232,9 @@ class StackTemplate:
     def _warn_of_lack(self, reason: str, logical_id: str) -> None:
         path = ("Resources", logical_id)
         self._warn(reason, path)
-        if len(self.lacking) < MAX_WARNINGS:
-            self.lacking.append(str(self._document.locate(TemplateError(reason, path))))
+        text = str(self._document.locate(TemplateError(reason, path)))
+        if len(self.lacking) < MAX_WARNINGS and text not in self.lacking:
+            self.lacking.append(text)
 
     def _check_sections(self) -> None:
         data = self._document.data
@@ -506,6 +505,9 @@ class StackTemplate:
                 placeholder = self.scope.arn("iam", f"role/{label}")  # which allows no user anything
             case [*_, "ResourcePolicy"]:
                 self._omitted_policies[str(path[1])] = error
+                return None
+            case [*_, "ImportSourceSpecification"]:
+                self._warn_of_lack(f"The table would lack the items to import. {error.reason}", str(path[1]))
                 return None
             case [*_, str(name)] if name in _OPTIONAL:
                 placeholder = None

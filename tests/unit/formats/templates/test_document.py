@@ -81,3 +81,17 @@ REFUSED = {
 def test_refusals(reason):
     with pytest.raises(TemplateError, match=reason):
         parse(REFUSED[reason])
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "T: {DeletionPolicy: Retain, DeletionPolicy: Delete}",
+        "T: {ResourcePolicy: {PolicyDocument: {Statement: [{Effect: Deny}], Statement: [{Effect: Allow}]}}}",
+        "T: {Properties: {DeletionProtectionEnabled: true}, Properties: {}}",
+    ],
+)
+def test_a_repeated_key_in_a_file_never_drops_a_safeguard(text):
+    with pytest.raises(TemplateError, match="whose safeguard would be lost"):
+        parse(text, "t.yaml")
+    assert "the last one counts" in parse(text).warnings[0]

@@ -291,3 +291,10 @@ Resources:
 def test_a_misspelt_type_is_not_skipped(resource, reason):
     with pytest.raises(TemplateError, match=reason):
         stack(f"Resources: {{A: {resource}}}")
+
+
+def test_a_table_whose_import_is_unknown_is_lacking():
+    source = {"S3BucketSource": {"S3Bucket": {"Fn::ImportValue": "bucket"}}}
+    table = {"Type": "AWS::DynamoDB::Table", "Properties": {"ImportSourceSpecification": source}}
+    (lack,) = StackTemplate(parse(json.dumps({"Resources": {"Orders": table}})), SCOPE).lacking
+    assert "would lack the items to import" in lack
