@@ -15,6 +15,7 @@ from tests.simulation.checkers.global_indexes import repeated_index_rows, unfini
 from tests.simulation.checkers.local_indexes import index_differences
 from tests.simulation.checkers.reads import invented_reads, uncommitted_reads
 from tests.simulation.checkers.replicas import (
+    apply_as_a_read_would,
     committed_values,
     converged,
     owners_of,
@@ -205,6 +206,7 @@ class ItemScenario(Scenario):
         self._fleeting.note_deletions(CLOCKS_APART)
 
     def _indexes_are_right(self) -> bool:
+        apply_as_a_read_would(self.cluster)  # items may still be expiring
         return converged(self.cluster) and not any(wrong_indexes(self.cluster))
 
     def check(self) -> None:

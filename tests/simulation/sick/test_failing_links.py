@@ -255,7 +255,7 @@ MUTANTS.add(
     "probes only beside large batches",
     test_the_node_leads_again_only_after_its_fault_and_without_auto_admin,
     "its leaders have returned",
-    edited(LinkSurvey, "step", "if has_doubt and", "if any(each.is_stalled(1) for each in self._links()) and"),
+    edited(LinkSurvey, "step", "if has_doubt:", "if any(each.is_stalled(1) for each in self._links()):"),
     replaced(LinkQuality, "is_slow", lambda *_: False),
 )
 MUTANTS.add(
