@@ -1,6 +1,5 @@
 """Keeps a router's `account_id` and the catalog's account the same. Otherwise a Deny that names it would not match."""
 
-import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
@@ -12,7 +11,8 @@ from trizone.cluster.settings import RouterSettings
 from trizone.dynamo.access.user import User
 from trizone.dynamo.errors import ApiError
 
-CHECK_INTERVAL_S: Final = 1.0
+RETRY_S: Final = 5.0
+"""Without a change of the catalog, a record that could not be written is tried again after this time."""
 
 
 class AccountKeeper:
@@ -36,12 +36,13 @@ class AccountKeeper:
             return recorded if self._objection(recorded) else account
 
         while True:
+            epoch, version = catalog.topology.at
             self.check()
             # A catalog without nodes may be about to give way to their copy.
             if account_of(catalog.topology) != account and catalog.topology.nodes:
                 with suppress(ApiError):  # auto-admin is down, which must not stop a router
                     await catalog.changes.change_record(ACCOUNTS, OWN_ACCOUNT, own)
-            await asyncio.sleep(CHECK_INTERVAL_S)
+            await catalog.wait_for(epoch, version + 1, RETRY_S)
 
     def _objection(self, recorded: str | None) -> str:
         return objection(self._catalog.topology, recorded, self._settings, self._file_users)
