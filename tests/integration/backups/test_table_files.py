@@ -149,7 +149,8 @@ def test_a_shortened_schema_file_is_called_broken(client, table, tmp_path, name)
     next(tmp_path.rglob("table.json")).write_text('{"Table": {"Attr')
     code, output = table("import", tmp_path, "--name", name)
     assert (code, "table.json: skipped, because it is broken" in output) == (2, True)
-    assert table("import", tmp_path, "--name", name, "--key", "pk")[0] == 0
+    code, output = table("import", tmp_path, "--name", name, "--key", "pk")  # the table may lack its indexes
+    assert (code, "it is broken" in output, len(items(client, name))) == (1, True, 1)
 
 
 def test_incremental_exports_are_applied_after_the_newest_full_one(client, table, tmp_path, name):

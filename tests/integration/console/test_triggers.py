@@ -121,3 +121,4 @@ def test_a_trigger_is_shown_switched_and_deleted(page, cluster, api):
         press(page.get_by_role("dialog"), "Delete trigger")
         expect(page.get_by_text("The table has no triggers.")).to_be_visible()
         expect(selected).to_be_hidden()
+        page.close()  # or it would write to the socket of a console that has stopped
