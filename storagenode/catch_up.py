@@ -46,6 +46,6 @@ def _will_serve_later(hosted: HostedReplica) -> bool:
     if hosted.is_halted:
         # If all are halted, mended code must reach them. But a rebuild shows that only this node's release is at fault.
         return not hosted.errors.may_be_rebuilt
-    if ReplicaState.RECOVERING in hosted.states:
+    if ReplicaState.RECOVERING in hosted.lifecycle.states:
         return True
     return hosted.locked and hosted.not_serving().reason != Refusal.KEY_REFUSED

@@ -102,7 +102,7 @@ class NodeEvents:
         if not (hosted.dropped or may_wait):
             self._elections.after_surge(self._session.changed)
         if hosted.replica.role == "leader":
-            self.elections_won += hosted.note_leadership()
+            self.elections_won += hosted.raft.note_leadership()
             self._slowest.watch(hosted)
             self._coordinator.consider(hosted)
             if not may_wait:
@@ -154,7 +154,7 @@ class NodeEvents:
 
     def damaged(self, hosted: HostedReplica, fault: Damage, reason: str) -> None:
         """Start repairing the replica, unless the error only comes from using a store that is being discarded."""
-        if not hosted.has_failed_sync:
+        if not hosted.lifecycle.has_failed_sync:
             self._repairs.damaged(hosted, fault, reason)
 
     def failed(self, hosted: HostedReplica) -> None:

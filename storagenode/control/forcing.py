@@ -47,10 +47,10 @@ class Forcing:
         elif replica.membership.version < order.version:
             _log.warning("partition %d goes on alone from position %d", hosted.partition_id, replica.last_position)
             if hosted.health.faults - {Damage.SNAPSHOT} == {Damage.DIVERGED}:
-                hosted.set_health(WHOLE)  # the replicas from which it differed are gone
+                hosted.lifecycle.set_health(WHOLE)  # the replicas from which it differed are gone
             member = Member(replica.replica, self._parts.identity.node)
             epoch, now = max(order.epoch, replica.epoch + AHEAD), self._parts.clock.boottime()
             recovered = encode_recovered(RecoveredCommand(replica.commit, order.round, order.wall_ms))
-            hosted.perform(replica.reconfiguration.force(member, order.version, epoch, [recovered], now))
+            hosted.raft.perform(replica.reconfiguration.force(member, order.version, epoch, [recovered], now))
         elif order.repeats is not None:
             self._coordinator.consider(hosted)

@@ -35,7 +35,7 @@ def problem_of(hosted: HostedReplica) -> ReplicaProblem | None:
     """Return the first reason for which the replica does not work, or None if it works."""
     replica = hosted.replica
     state = hosted.health.state
-    if hosted.awaits_restore:  # its store has yet to be restored from its snapshot after a start
+    if hosted.lifecycle.awaits_restore:  # its store has yet to be restored from its snapshot after a start
         return ReplicaProblem.REPLAYING
     problems = {
         ReplicaProblem.HALTED: hosted.is_halted,
@@ -117,18 +117,18 @@ def _newer_keys(hosted: HostedReplica, keys: TableKeys) -> bytes:
 
 def _is_restoring(hosted: HostedReplica) -> bool:
     """Return whether a replica without a state may yet get one from the files on its own node."""
-    state = hosted.store_state
+    state = hosted.lifecycle.store_state
     is_repairing = hosted.health.state is HealthState.REPAIRING and not hosted.store.is_stand_in
-    return state.is_postponed or state.cause is not None or is_repairing or hosted.awaits_verification
+    return state.is_postponed or state.cause is not None or is_repairing or hosted.lifecycle.awaits_verification
 
 
 def _detail(hosted: HostedReplica, problem: ReplicaProblem | None) -> str:
     """Return an explanation of the replica's problem for the operator, or "" if there is none."""
     if problem in (ReplicaProblem.HALTED, ReplicaProblem.FAILING):
         return error_detail(*hosted.errors.incidents[0])
-    if hosted.awaits_restore:
+    if hosted.lifecycle.awaits_restore:
         return "its store is being restored from its snapshot"
-    if hosted.awaits_verification:
+    if hosted.lifecycle.awaits_verification:
         return f"its store is being verified, because {hosted.health.reason}"
     if hosted.replica.lacks_state and not hosted.health.is_damaged:
         return "it has no store, and needs a running replica whose items are as new as the start of its log"

@@ -54,7 +54,7 @@ class Evacuation:
                 # Probe the followers that last reported a missing or unusable store; `not_followed` sends an append.
                 # Without writes, nothing else would reveal that one has recovered and could take over.
                 for voter in filter(partial(self._peers.lacks_state, hosted), replica.elections.successors):
-                    hosted.perform(replica.sending.not_followed(voter))
+                    hosted.raft.perform(replica.sending.not_followed(voter))
         return moving > 0
 
     def step_down(self) -> bool:
@@ -62,7 +62,7 @@ class Evacuation:
         led = (hosted for hosted in self._replicas if hosted.replica.role == "leader")
         leaving = list(islice(filter(self._works_without_leader, led), ELECTIONS_AT_ONCE))
         for hosted in leaving:
-            hosted.perform(hosted.replica.elections.stand_back(self._clock.boottime()))
+            hosted.raft.perform(hosted.replica.elections.stand_back(self._clock.boottime()))
         return bool(leaving)
 
     def _works_without_leader(self, hosted: HostedReplica) -> bool:

@@ -10,7 +10,8 @@ Invariants:
   next strong read.
 - A frame for another cluster or node, or from an outdated incarnation of its sender, never reaches a replica.
 
-Read `hosted.py` first, which is one replica. `registry.py` opens and drops replicas, `flusher.py` writes the log,
-`links.py` and `peers.py` send and receive, and `elections.py` runs the timers. `replacing/` replaces their stores.
-`states.py` says what a replica may do in each state.
+Read `hosted.py` first, which is one replica, made of `raft_driver.py`, `apply_queue.py` and `lifecycle.py`.
+`registry.py` opens and drops replicas, `flusher.py` writes the log, `links.py` and `peers.py` send and receive, and
+`elections.py` runs the timers. `replacing/` replaces their stores. `states.py` says what a replica may do in each
+state.
 """

@@ -1,8 +1,8 @@
 """The committed entries of one replica that its store does not have yet.
 
-`HostedReplica` appends to `entries` as they commit. `applier.py` later calls `apply_slice`, which applies a *slice*: a
-part small enough not to block the event loop for long. A read calls `flush_for`, which applies them all, unless
-the store is large and none of them can affect that read.
+`RaftDriver` passes entries to `commit`, which answers their writes. `applier.py` later calls `apply_slice`, which
+applies a *slice*: a part small enough not to block the event loop for long. A read calls `flush_for`, which applies
+them all, unless the store is large and none of them can affect that read.
 """
 
 import sys
@@ -11,11 +11,19 @@ from collections.abc import Awaitable, Callable, Sequence
 from enum import Enum, auto
 from itertools import accumulate
 from operator import attrgetter
+from typing import Any, Protocol
 
 from trizone.replication.messages import Entry
-from trizone.storagenode.core.store_errors import DAMAGE, StoreFull
+from trizone.replication.replica import Replica
+from trizone.storagenode.core.store_errors import DAMAGE, MapFull, SpaceLent, StoreFull, StoreLocked
+from trizone.storagenode.replicas.context import ReplicaContext, ReplicaEvents
+from trizone.storagenode.replicas.health import Damage
+from trizone.storagenode.replicas.incidents import ReplicaWork
+from trizone.storagenode.replicas.pending_answers import PendingAnswers
 from trizone.storagenode.replicas.waiting_rows import Read, WaitingRows, is_confined
 from trizone.storagenode.state.commands.blocks import is_block
+from trizone.storagenode.state.lineage import is_seal
+from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.storage.store import Store, WriteBatch
 
 SMALL_ENTRIES, SMALL_BYTES = 128, 128 << 10
@@ -40,15 +48,45 @@ class RoomSearch(Enum):
     WAITING = auto()
 
 
+class QueueOwner(Protocol):
+    """The part of `HostedReplica` that its queue needs."""
+
+    replica: Replica
+    store: Store
+    partition: PartitionMachine
+    dropped: bool
+
+    @property
+    def serving(self) -> bool:
+        """Whether the replica leads and serves."""
+
+    def applied_to(self, position: int) -> None:
+        """Act on the entries up to `position`, which the store now has."""
+
+    def contain(self, work: ReplicaWork, error: Exception, position: int = 0) -> None:
+        """Record an unforeseen error of some work."""
+
+    def require_lock(self) -> None:
+        """Lock the replica, which lacks encryption keys. Raises StoreBroken if it cannot."""
+
+    def forget_freshness(self) -> None:
+        """Forget when the replica last had all of its leader's writes."""
+
+    def seek_room(self) -> None:
+        """Begin to make room in the full store."""
+
+
 class ApplyQueue:
     """Gathers entries, so that many share one store transaction, and keeps those that the store refuses."""
 
     __slots__ = (
-        "_applied",
-        "_apply",
-        "_failed",
+        "_context",
+        "_events",
+        "_hosted",
+        "_replica",
         "_rows",
         "_store",
+        "answers",
         "entries",
         "gatherers",
         "held",
@@ -56,20 +94,20 @@ class ApplyQueue:
         "paused",
         "refusal",
         "room_search",
+        "watchers",
     )
 
-    def __init__(
-        self,
-        store: Store,
-        apply: Callable[[Sequence[Entry]], None],
-        applied: Callable[[int], None],
-        failed: Callable[[Exception], None],
-    ) -> None:
-        """`apply` writes to `store`. Then `failed` gets its error, if any, and `applied` the position reached."""
-        self._store = store
-        self._apply = apply
-        self._applied = applied
-        self._failed = failed
+    def __init__(self, hosted: Callable[[], QueueOwner], context: ReplicaContext, events: ReplicaEvents[Any]) -> None:
+        self._hosted = hosted
+        self._replica, self._store = hosted().replica, hosted().store
+        self._context = context
+        self._events = events
+        self.answers = PendingAnswers()
+        self.watchers: dict[object, Callable[[], object]] = {}
+        """Callbacks that run once, when the applied state next changes or leadership is lost.
+
+        While any waits, a leader applies its entries at once.
+        """
         self.entries: list[Entry] = []
         self._rows: WaitingRows | None = None  # of `entries`, from the first read that asks
         self.held: list[Entry] = []
@@ -109,6 +147,26 @@ class ApplyQueue:
         """The position up to which a read sees the log after `flush_for`."""
         return self.entries[-1].position if self.entries and not self.paused else self._store.applied().position
 
+    def commit(self, entries: tuple[Entry, ...]) -> None:
+        """Queue committed entries for the store, and send their replies without waiting for it.
+
+        A leader that is short of space or cannot apply tries to write the store first.
+        """
+        hosted = self._hosted()
+        if hosted.dropped:  # a flush may end after the drop, which discarded the entries before these
+            return
+        self.entries += entries
+        if self._replica.role == "leader" and (self._context.short_of_space or self.paused):
+            self.flush()  # a long apply would block reads, so finish it before replying
+        else:
+            self.answers.release_up_to(entries[-1].position)
+            is_awaited = hosted.partition.readers.are_urgent or bool(self.watchers)
+            soon = self._replica.role == "leader" and (is_awaited or not hosted.serving)
+            soon |= self._context.stale_reads.active  # an injected lag counts from the apply
+            if hosted.partition.observers and not soon:  # it is being copied, perhaps for a split that awaits its seal
+                soon = any(is_seal(entry.payload) for entry in entries)
+            self._events.apply_later(hosted, soon=soon)
+
     def flush_for(self, request: Read | None) -> bool:
         """Apply the entries before a read; None stands for one of the whole store. Return True if it needs none."""
         if request is not None and self._store.is_known_large and not self.paused:
@@ -135,14 +193,26 @@ class ApplyQueue:
             return
         entries, self.entries, self._rows = self.entries[:count], self.entries[count:], None
         try:
-            self._apply(entries)
+            self._write_to_store(entries)
         except Exception as error:
             applied = self._store.applied().position
             self.entries = [entry for entry in entries if entry.position > applied] + self.entries
             self._rows = None
             self.fail(error)
         if entries[0].position <= (position := self._store.applied().position):
-            self._applied(position)
+            self.answers.release_up_to(position)
+            self._hosted().applied_to(position)
+
+    def _write_to_store(self, entries: Sequence[Entry]) -> None:
+        hosted, space = self._hosted(), self._context.space
+        if space.is_lending and not space.shares_loan(leads=self._replica.role == "leader"):
+            raise SpaceLent("the only free space is that of the ballast")
+        try:
+            hosted.partition.apply(entries)
+        except StoreLocked:  # one of them has named keys that are not in memory
+            hosted.require_lock()
+            applied = self._store.applied().position
+            hosted.partition.apply([entry for entry in entries if entry.position > applied])
 
     def apply_slice(self) -> bool:
         """Apply as many entries as suit one turn of the event loop. Return whether more can be applied."""
@@ -156,10 +226,22 @@ class ApplyQueue:
         return bool(self.entries) and not self.paused
 
     def fail(self, error: Exception) -> None:
-        """Report that the store cannot be written, and pause if it is full or broken."""
+        """Handle a failed write to the store: pause until it is repaired or has room, or else halt the replica."""
+        hosted = self._hosted()
         self.refusal = error.with_traceback(None) if isinstance(error, StoreFull) else None
         self.paused = self.is_refused or isinstance(error, DAMAGE)
-        self._failed(error)
+        if self._store.is_known_large:  # reads have counted on entries that may have waited for seconds
+            hosted.forget_freshness()
+        if isinstance(error, DAMAGE):
+            self._events.damaged(hosted, Damage.STORE, f"its store cannot be written ({error})")
+        elif isinstance(error, StoreFull):
+            if not isinstance(error, MapFull | SpaceLent):
+                self._context.space.write_failed(error)
+            if self.room_search is None:
+                self.room_search = RoomSearch.TRYING
+                hosted.seek_room()
+        else:
+            hosted.contain(ReplicaWork.APPLYING, error, max(hosted.partition.applying_at, self._replica.applied + 1))
 
     def retry(self) -> None:
         """Apply the entries that a full store has refused, unless they were cleared since."""
@@ -172,8 +254,8 @@ class ApplyQueue:
         self.entries, self.held, self._rows = [], [], None
         self.paused, self.refusal = False, None
 
-    def detach(self) -> None:
-        """Drop the callbacks, which would keep a dropped replica alive in a reference cycle."""
-        self._apply = lambda _: None
-        self._applied = lambda _: None
-        self._failed = lambda _: None
+    def notify_watchers(self) -> None:
+        """Run the watchers, and forget them."""
+        watchers, self.watchers = self.watchers, {}
+        for watcher in watchers.values():
+            watcher()

@@ -53,7 +53,7 @@ class Campaigns:
     def watch(self, hosted: HostedReplica) -> None:
         """Reschedule a replica whose deadline or election may have changed.
 
-        `HostedReplica.perform` calls this after every step of a replica, including the steps that `_run_due` takes.
+        `RaftDriver.perform` calls this after every step of a replica, including the steps that `_run_due` takes.
         """
         if hosted.partition_id in self._watched or hosted.replica.deadline() is not None:
             self._update(hosted)
@@ -122,14 +122,14 @@ class Campaigns:
         """Handle a bounded number of due deadlines, start the admitted elections, and return when to run again."""
         extension = self._lateness.extension(now)  # seconds added to timeouts after a local stall or late votes
         for hosted in self._find(self._leader_deadlines.pop_due(now, PARTITIONS_PER_TURN)):
-            hosted.perform(hosted.replica.tick(now))
+            hosted.raft.perform(hosted.replica.tick(now))
         for hosted in self._find(self._timeouts.pop_due(now - extension, PARTITIONS_PER_TURN)):
             self._enqueue(hosted)
         self._window.expire(now - extension - self._timing.election_min)  # frees the slots of overlong elections
         admitted = self._find(self._window.admit(now))
         for hosted in admitted:
             _epoch, _leader, deadline = self._queued.pop(hosted.partition_id)
-            hosted.perform(  # without a deadline, it was queued by `leader_silent`
+            hosted.raft.perform(  # without a deadline, it was queued by `leader_silent`
                 hosted.replica.elections.start_election(now) if deadline is None else hosted.replica.tick(now)
             )
         if admitted and self._queued:

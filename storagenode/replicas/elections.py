@@ -183,7 +183,7 @@ class ElectionTimers:
         extension, room = self._peers.lateness.extension(now), PARTITIONS_PER_TURN
         for hosted in led:
             if (effects := hosted.replica.elections.check_quorum(now, extension)) is not NOTHING:
-                hosted.perform(effects)
+                hosted.raft.perform(effects)
                 room -= 1
                 if not room:
                     return False
@@ -251,7 +251,7 @@ class ElectionTimers:
             if not (unchanged and (to := self._preferred_successor(hosted, now))):
                 continue
             if self._peers.lacks_state(hosted, to):  # it would not campaign; an empty Append asks again
-                hosted.perform(hosted.replica.sending.not_followed(to))
+                hosted.raft.perform(hosted.replica.sending.not_followed(to))
             else:
                 self._hand_overs.to(hosted, to)
                 self._handing_over.append(hosted)

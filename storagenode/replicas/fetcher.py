@@ -46,7 +46,7 @@ class EntryFetcher:
         except LogError as error:
             if isinstance(error, LogCorrupt):
                 self._damaged_segments.add(error)
-                hosted.change_health(Blocked("its log is damaged in entries that a follower lacks"))
+                hosted.lifecycle.change_health(Blocked("its log is damaged in entries that a follower lacks"))
             else:
                 _log.error("entries for a follower cannot be read: %s", error)
             entries, trimmed = (), False

@@ -53,7 +53,7 @@ class HandOvers:
         )
         if hosted.replica.role != "leader" or not others:
             return 0
-        hosted.perform(hosted.replica.elections.hand_over(others[0], self._clock.boottime()))
+        hosted.raft.perform(hosted.replica.elections.hand_over(others[0], self._clock.boottime()))
         return others[0]
 
     def to_intact(self, hosted: HostedReplica, heard_within: float, avoiding: frozenset[int] = frozenset()) -> None:
@@ -72,12 +72,12 @@ class HandOvers:
         )
         if not self.to_any(hosted, unable):
             for voter in successors:
-                hosted.perform(replica.sending.not_followed(voter))
+                hosted.raft.perform(replica.sending.not_followed(voter))
 
     def to(self, hosted: HostedReplica, to: int) -> None:
         """Hand over leadership to replica `to`."""
         if hosted.replica.role == "leader":
-            hosted.perform(hosted.replica.elections.hand_over(to, self._clock.boottime()))
+            hosted.raft.perform(hosted.replica.elections.hand_over(to, self._clock.boottime()))
 
     def preferred(self, partition: int) -> int:
         """Return the id of the catalog's preferred leader, or 0 if there is none or its node is unfit."""

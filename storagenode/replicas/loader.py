@@ -33,4 +33,4 @@ class EntryLoader:
             entries = ()
         if hosted.dropped:
             return
-        hosted.perform(hosted.replica.loaded(tuple(entry for entry in entries if entry.position <= last_position)))
+        hosted.raft.perform(hosted.replica.loaded(tuple(entry for entry in entries if entry.position <= last_position)))

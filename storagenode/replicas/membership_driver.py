@@ -125,7 +125,7 @@ class MembershipDriver:
             return False
         self.steps += 1
         _log.info("partition %d: %s", hosted.partition_id, step)
-        hosted.perform(effects)
+        hosted.raft.perform(effects)
         return False
 
     def _lacks_state(self, hosted: HostedReplica, peer: int) -> bool:
@@ -144,4 +144,4 @@ class MembershipDriver:
         if any(peer in idle and self._lacks_state(hosted, peer) for peer in replica.membership.learners):
             self._asked_at[hosted.partition_id] = now
             for peer in idle:
-                hosted.perform(replica.sending.not_followed(peer))
+                hosted.raft.perform(replica.sending.not_followed(peer))

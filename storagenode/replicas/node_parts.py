@@ -14,6 +14,7 @@ from trizone.storagenode.core.load_level import LoadGauge
 from trizone.storagenode.log.damaged_segments import DamagedSegments
 from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.log.reader import EntryReader
+from trizone.storagenode.replicas.cold_commits import ColdCommits
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.flusher import Flusher
 from trizone.storagenode.replicas.hand_overs import HandOvers
@@ -50,6 +51,7 @@ class NodeParts:
     reader: EntryReader
     flusher: Flusher
     damaged_segments: DamagedSegments
+    cold_commits: ColdCommits
     replicas: ReplicaDirectory
     peers: Peers
     hand_overs: HandOvers  # transfers leadership

@@ -9,10 +9,10 @@ from typing import Protocol
 from trizone.cluster.catalog.recoveries import AHEAD
 from trizone.cluster.catalog.setbacks import held_for_setback
 from trizone.dynamo.table import Table
-from trizone.replication.effects import Effects
 from trizone.replication.replica import Replica
 from trizone.storagenode.replicas.context import ReplicaContext
 from trizone.storagenode.replicas.incidents import ReplicaWork
+from trizone.storagenode.replicas.raft_driver import RaftDriver
 from trizone.storagenode.state.commands.encrypted import encrypt_payload
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.storage.store import Store
@@ -27,9 +27,6 @@ class Proposer(Protocol):
     partition: PartitionMachine
     locked: bool
 
-    def perform(self, effects: Effects) -> None:
-        """Perform the core's effects in order."""
-
     def contain(self, work: ReplicaWork, error: Exception, position: int = 0) -> None:
         """Record an unforeseen error of some work."""
 
@@ -37,9 +34,10 @@ class Proposer(Protocol):
 class Proposals:
     """What one replica has yet to propose. Only a leader that may write adds to it."""
 
-    def __init__(self, hosted: Proposer, context: ReplicaContext) -> None:
+    def __init__(self, hosted: Proposer, raft: RaftDriver, context: ReplicaContext) -> None:
         self._hosted = hosted
         self._replica = hosted.replica
+        self._raft = raft
         self._context = context
         self.payloads: list[bytes] = []
         """Commands that are gathered for the next `propose_gathered`."""
@@ -64,7 +62,7 @@ class Proposals:
             hosted.contain(ReplicaWork.APPLYING, error, self.next_position)
             return
         try:
-            hosted.perform(self._replica.propose(payloads, self._context.clock.boottime()))
+            self._raft.perform(self._replica.propose(payloads, self._context.clock.boottime()))
         except Exception as error:  # the core and the node's log may disagree now, so no caller may contain this
             self._context.tasks.fail(error)
             raise

@@ -103,6 +103,7 @@ class Replicas:
         self._directory = parts.replicas
         self._context = context
         self._events = events
+        self._cold_commits = parts.cold_commits
         self._node = parts.identity.node
         self._stores = parts.stores
         self._snapshots = parts.folder
@@ -164,16 +165,16 @@ class Replicas:
         is_lost = plan.restored is not None or not store.applied().position
         if store.is_stand_in:
             health = step(health, Found(Damage.STORE, self._custody.suspects.pop(ids)))
-            hosted.lose_state()
+            hosted.lifecycle.lose_state()
         elif plan.cause is Cause.POSTPONED:
-            hosted.await_snapshot(Cause.POSTPONED)
-            hosted.lose_state()
+            hosted.lifecycle.await_snapshot(Cause.POSTPONED)
+            hosted.lifecycle.lose_state()
         elif hosted.replica.lacks_state and is_young and is_lost and plan.restored is None:
             _log.info("partition %d gets its first state from its parent or its leader", found.partition)
         elif hosted.replica.lacks_state:
             log_lost_state(found.partition, origin.log.first_position)
         log = hosted.replica.log
-        hosted.set_health(after_restart(health, (log.last_epoch, log.last_position) if is_lost else None))
+        hosted.lifecycle.set_health(after_restart(health, (log.last_epoch, log.last_position) if is_lost else None))
 
     def _add_if_readable(
         self, found: RecoveredReplica, place: Partition | None, origin: InitialState, store: Store
@@ -241,9 +242,9 @@ class Replicas:
         )
         self.young.add(hosted)
         hosted.want_schema(table)
-        hosted.perform(hosted.replica.elections.lead_first_epoch(FIRST_EPOCH, self._context.clock.boottime()))
+        hosted.raft.perform(hosted.replica.elections.lead_first_epoch(FIRST_EPOCH, self._context.clock.boottime()))
         # These entries hold only the schema, and the flush that a write waits for includes them.
-        hosted.log_flushed(hosted.replica.last_position, FIRST_EPOCH)
+        hosted.raft.log_flushed(hosted.replica.last_position, FIRST_EPOCH)
         hosted.applying.flush()
         return hosted
 
@@ -346,9 +347,9 @@ class Replicas:
         # have led before: the table is still being created, and this node no longer waits for its peers to confirm
         # that its disk is no older copy (`admits`). `lead_first_epoch` does nothing on the other founders.
         if origin.hard_state.epoch and is_being_created(partition, topology) and self._peers.admits(hosted):
-            hosted.perform(hosted.replica.elections.lead_first_epoch(FIRST_EPOCH, self._context.clock.boottime()))
+            hosted.raft.perform(hosted.replica.elections.lead_first_epoch(FIRST_EPOCH, self._context.clock.boottime()))
         elif founds and partition.preferred_leader in (0, place.replica):
-            hosted.perform(hosted.replica.elections.start_election(self._context.clock.boottime()))
+            hosted.raft.perform(hosted.replica.elections.start_election(self._context.clock.boottime()))
         self._events.role_changed(hosted)
         self._changed(partition.id)
 
@@ -426,7 +427,6 @@ class Replicas:
         self._directory.forget(hosted.partition_id)
         self._snapshots.forget(hosted.partition_id, hosted.replica.replica)
         self._context.stale_reads.forget(hosted.store)
-        hosted.applying.detach()
         hosted.replica.release_parts()
 
     async def _drop_unlisted_children(self, parent: HostedReplica) -> None:
@@ -482,7 +482,9 @@ class Replicas:
         for member in replica.membership.members:
             nodes.setdefault(member.replica, member.node)
         table_id = 0 if partition is None else partition.table
-        hosted = HostedReplica(self._context, self._events, partition_id, table_id, replica, store, nodes)
+        hosted = HostedReplica(
+            self._context, self._events, self._cold_commits, partition_id, table_id, replica, store, nodes
+        )
         if partition is not None:
             hosted.learn_range(partition.keys)
         self._hosted[partition_id] = hosted

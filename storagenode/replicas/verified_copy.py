@@ -27,7 +27,7 @@ ROUND_ITEMS_MIN = 1024
 
 def source_of(hosted: HostedReplica) -> bytes:
     """Return a name for the replica's present file and term. A term has one leader, and ends if that restarts."""
-    return b"%d.%d.%d" % (hosted.partition_id, hosted.replica.epoch, hosted.swaps)
+    return b"%d.%d.%d" % (hosted.partition_id, hosted.replica.epoch, hosted.lifecycle.swaps)
 
 
 class VerificationTurns:
@@ -90,7 +90,7 @@ class VerifiedCopy:
         self._end_verification()
         self.source = self.source or source_of(self._hosted)
         self._items += items
-        self._hosted.unverified_copies.add(self)
+        self._hosted.lifecycle.unverified_copies.add(self)
 
     def expect_step(self, rows: int, probe: RowProbe) -> None:
         """Tell the probe what the next `step` will read. Those pages must be fetched before each step."""
@@ -134,7 +134,7 @@ class VerifiedCopy:
         """Forget the reads, and give up the verification's memory and turn. The object can then be used again."""
         self._end_verification()
         self.source, self._items = b"", 0
-        self._hosted.unverified_copies.discard(self)
+        self._hosted.lifecycle.unverified_copies.discard(self)
 
     def _end_verification(self) -> None:
         self._verification, self.awaits_turn = None, False

@@ -67,7 +67,9 @@ class StreamWaits:
 
     def _watch(self, hosted: HostedReplica, responder: Responder) -> None:
         """Check the read again when the replica's applied state or role next changes."""
-        hosted.watchers[responder] = partial(asyncio.get_running_loop().call_soon, self._answer_or_wait, responder)
+        hosted.applying.watchers[responder] = partial(
+            asyncio.get_running_loop().call_soon, self._answer_or_wait, responder
+        )
 
     def _answer_or_wait(self, responder: Responder, *, has_timed_out: bool = False) -> None:
         """Answer a held read, refuse it if this replica no longer leads, or keep it if there is nothing new."""
@@ -91,7 +93,7 @@ class StreamWaits:
                     return
                 responder.stream(in_shown_positions(hosted.store, reply))
         self._waits.pop(responder).timer.cancel()
-        hosted.watchers.pop(responder, None)
+        hosted.applying.watchers.pop(responder, None)
 
     def _sweep(self) -> None:
         for responder, wait in list(self._waits.items()):

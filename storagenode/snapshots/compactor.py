@@ -242,4 +242,4 @@ def _may_compact(hosted: HostedReplica) -> bool:
     if not hosted.allows(StorePurpose.COMPACT):
         return False
     # `observers` are running copies of the store, as for a split. The others forbid the swap.
-    return not (hosted.partition.observers or hosted.unverified_copies) and hosted.partition.split is None
+    return not (hosted.partition.observers or hosted.lifecycle.unverified_copies) and hosted.partition.split is None

@@ -231,7 +231,7 @@ class Installer:
         return False
 
     async def _fetch_and_install(self, hosted: HostedReplica, fetch: _Fetch) -> None:
-        hosted.await_snapshot(Cause.PEER)
+        hosted.lifecycle.await_snapshot(Cause.PEER)
         self._running[hosted.partition_id], fetch.progress = fetch, DownloadProgress()
         try:
             if (snapshot := await self._fetch(hosted, fetch)) is None:
@@ -251,7 +251,7 @@ class Installer:
             raise
         finally:
             del self._running[hosted.partition_id]
-            hosted.stop_awaiting(Cause.PEER)
+            hosted.lifecycle.stop_awaiting(Cause.PEER)
             fetch.reserved_bytes = 0
             if (download := fetch.download) is not None:
                 fetch.download = None
@@ -340,7 +340,7 @@ class Installer:
             return None if may_resume else FetchOutcome.UNANSWERED
         if reply.state == _Reply.NONE:
             return FetchOutcome.REFUSED
-        calls_max = UNVERIFIED_EMPTY_CALLS_MAX if hosted.awaits_verification else EMPTY_CALLS_MAX
+        calls_max = UNVERIFIED_EMPTY_CALLS_MAX if hosted.lifecycle.awaits_verification else EMPTY_CALLS_MAX
         if reply.state == _Reply.PREPARING and (fetch.is_superseded or empty_calls > calls_max):
             return FetchOutcome.ENDED
         return None
@@ -348,7 +348,7 @@ class Installer:
     def _source_of(self, hosted: HostedReplica, fetch: _Fetch) -> int:
         """Return the node to fetch from, or 0 if none is known, or no peer's snapshot is wanted."""
         replica = hosted.replica
-        if hosted.dropped or replica.wanted_snapshot is None or hosted.store_state.is_postponed:
+        if hosted.dropped or replica.wanted_snapshot is None or hosted.lifecycle.store_state.is_postponed:
             return 0
         if hosted.store.is_stand_in and not fetch.named:  # its repair tries the checkpoint, and then asks each peer
             return 0

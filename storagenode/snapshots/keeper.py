@@ -233,6 +233,6 @@ class SnapshotKeeper:
                 continue
             if hosted.replica.sending.installing_peers:
                 self._is_rebuilding_peer = True
-                hosted.perform(hosted.replica.sending.probe_installing())
+                hosted.raft.perform(hosted.replica.sending.probe_installing())
             if hosted.replica.membership.has_log_only:
-                hosted.perform(hosted.replica.sending.send_trim_position(now))
+                hosted.raft.perform(hosted.replica.sending.send_trim_position(now))

@@ -38,7 +38,7 @@ class SlowestReplicas:
             await asyncio.sleep(INTERVAL_S)
             for hosted in list(self._leaders.values()):
                 if hosted.replica.role == "leader":
-                    hosted.perform(hosted.replica.sending.tell_lacked(self._clock.boottime()))
+                    hosted.raft.perform(hosted.replica.sending.tell_lacked(self._clock.boottime()))
                 else:
                     self._leaders.pop(hosted.partition_id, None)
         self._is_running = False

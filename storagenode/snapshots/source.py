@@ -132,7 +132,9 @@ class SnapshotSource:
         replica = hosted.replica
         if request.commit:
             now = self._clock.boottime()
-            hosted.perform(replica.snapshots.peer_committed(request.commit, request.commit_epoch, request.epoch, now))
+            hosted.raft.perform(
+                replica.snapshots.peer_committed(request.commit, request.commit_epoch, request.epoch, now)
+            )
         self._files.learn_from(hosted, request)
         if request.damaged and not request.file:
             self._close(hosted.partition_id)

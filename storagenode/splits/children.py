@@ -156,7 +156,7 @@ class Children:
         def lead() -> None:
             # Leadership ends with the process, so no earlier run can have led the child's first epoch.
             if parent.replica.role == "leader" and parent.replica.epoch == seal.epoch:
-                child.perform(child.replica.elections.lead_first_epoch(seal.epoch + 1, self._clock.boottime()))
+                child.raft.perform(child.replica.elections.lead_first_epoch(seal.epoch + 1, self._clock.boottime()))
 
         is_wanted = partial(awaits_first_state, child, seal)
         try:

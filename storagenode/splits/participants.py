@@ -58,7 +58,7 @@ class Participants:
         """Whether this is a child that gets its state from its parent on this node, or a parent that a child needs."""
         if hosted in self._running and self._running[hosted].is_needed_by_children:
             return True
-        is_fetching = hosted.store_state.is_fetching  # a child's download that has begun goes on
+        is_fetching = hosted.lifecycle.store_state.is_fetching  # a child's download that has begun goes on
         return not is_fetching and any(each.will_endow(hosted) for each in self._running.values())
 
     async def serve(self, message: bytes) -> bytes:

@@ -216,7 +216,7 @@ class Checkpointing:
             if not hosted.dropped:
                 self._retry_later(hosted)
         except StoreBroken as error:
-            await hosted.sync_failed(error, self._parts.executor)
+            await hosted.lifecycle.sync_failed(error, self._parts.executor)
 
 
 def _is_unsaved(hosted: HostedReplica) -> bool:

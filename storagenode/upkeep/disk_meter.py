@@ -134,12 +134,12 @@ class DiskMeter:
 
 def _has_file(hosted: HostedReplica) -> bool:
     """Return whether the replica's store is open on the disk."""
-    return not hosted.dropped and not hosted.has_failed_sync and hosted.store.pages is not IN_MEMORY
+    return not hosted.dropped and not hosted.lifecycle.has_failed_sync and hosted.store.pages is not IN_MEMORY
 
 
 def _state(hosted: HostedReplica) -> tuple[int, int]:
     """Return a value that changes with the store's rows."""
-    return hosted.swaps, hosted.store.applied().position
+    return hosted.lifecycle.swaps, hosted.store.applied().position
 
 
 def _live_bytes(hosted: HostedReplica) -> int:

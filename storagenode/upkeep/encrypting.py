@@ -167,7 +167,7 @@ def _may_rewrite(hosted: HostedReplica) -> bool:
         return False
     if not _has_plain_store(hosted) or machine.applied_schema is None or machine.applied_schema.encryption is None:
         return False
-    is_being_read = machine.observers or hosted.unverified_copies
+    is_being_read = machine.observers or hosted.lifecycle.unverified_copies
     return (
         hosted.allows(StorePurpose.COPY)
         and not is_being_read

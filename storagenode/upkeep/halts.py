@@ -87,7 +87,7 @@ class Halts:
     def _wants_leaders_state(self, hosted: HostedReplica) -> bool:
         replica = hosted.replica
         is_catching_up = replica.wanted_snapshot is not None and not replica.lacks_state
-        if is_catching_up or hosted.store_state.is_fetching or hosted.needs_repair:  # a store is on its way
+        if is_catching_up or hosted.lifecycle.store_state.is_fetching or hosted.needs_repair:  # a store is on its way
             return False
         if replica.leader in (0, replica.replica):
             return False

@@ -90,7 +90,7 @@ class Locking:
             if (record := hosted.store.keys.record) is not None:
                 used[record.keys.id] = record.keys
                 hosted.store.keys.refresh()
-                hosted.lock_if_keyless()
+                hosted.lifecycle.lock_if_keyless()
         ring.retain(used)
         refused = {id_: message for id_, keys in used.items() if (message := ring.refusal(keys))}
         for id_, message in refused.items():
@@ -101,7 +101,7 @@ class Locking:
 
     def _look(self) -> float:
         """Take a step for each locked replica. Returns the seconds until the next look."""
-        locked = [each for each in self._turns if ReplicaState.LOCKED in each.states]
+        locked = [each for each in self._turns if ReplicaState.LOCKED in each.lifecycle.states]
         locked += [each for each in self._replicas if each.locked and each not in self._turns]
         self._turns = {each: self._turns.get(each) or PageLatch() for each in locked}
         self._ask_at = {each: self._ask_at[each] for each in locked if each in self._ask_at}
@@ -135,7 +135,7 @@ class Locking:
                 return 0.0
             if replica.role == "leader" and machine.applied.position < replica.last_position:
                 return STEP_SECONDS  # a new machine would decide writes without knowing those in flight
-            hosted.unlock()
+            hosted.lifecycle.unlock()
         except StoreLocked, MapFull:  # a deferred entry has named newer keys, or the map has yet to grow
             return CHECK_SECONDS
         except StoreFull as error:

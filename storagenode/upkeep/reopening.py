@@ -81,11 +81,11 @@ class Reopening:
         def resumed() -> None:
             self._reopened_at[hosted.partition_id] = parts.clock.boottime()
             if Damage.DIVERGED in before.faults:  # no verification can tell that
-                hosted.change_health(Found(Damage.DIVERGED, before.reason))
+                hosted.lifecycle.change_health(Found(Damage.DIVERGED, before.reason))
             if (damage := reopened.damage) is not None:
                 fault = Damage.ROW if isinstance(damage, CorruptItem) else Damage.STORE
-                hosted.change_health(Found(fault, str(damage)))
-                hosted.change_health(Found(Damage.CHECKPOINT, ""))
+                hosted.lifecycle.change_health(Found(fault, str(damage)))
+                hosted.lifecycle.change_health(Found(Damage.CHECKPOINT, ""))
 
         def is_wanted() -> bool:
             return hosted.store.is_stand_in and hosted.health.faults.isdisjoint(LOG_FAULTS)
@@ -106,13 +106,13 @@ class Reopening:
         finally:
             reopened.discard()
         if hosted.store.is_stand_in:
-            hosted.change_health(Found(Damage.CHECKPOINT, ""))
+            hosted.lifecycle.change_health(Found(Damage.CHECKPOINT, ""))
 
     async def _stand_aside(self, hosted: HostedReplica) -> None:
         """Close the store, so that nothing more is written to it, and go on with a stand-in."""
         old = self._parts.stores.stand_in(hosted.partition_id, hosted.replica.replica)
         try:
-            hosted.stand_aside(old)
+            hosted.lifecycle.stand_aside(old)
             await self._parts.executor.run(old.close)
         except BaseException:  # including cancellation: a store left open cannot be opened again
             old.close()

@@ -75,7 +75,7 @@ class Repairs:
 
     def damaged(self, hosted: HostedReplica, fault: Damage, reason: str, covers: int = 0) -> None:
         """Record damage to this replica, and have it repaired. `covers` is a position that a peer's snapshot needs."""
-        hosted.change_health(Found(fault, reason, covers))
+        hosted.lifecycle.change_health(Found(fault, reason, covers))
         self.resume(hosted)
 
     def resume(self, hosted: HostedReplica) -> None:
@@ -102,7 +102,7 @@ class Repairs:
     def log_damaged(self, hosted: HostedReplica, error: LogCorrupt) -> None:
         """Start a repair because committed entries are unreadable. The state comes from a peer that applied them."""
         self._damaged_segments.add(error)
-        hosted.lose_state()
+        hosted.lifecycle.lose_state()
         fault = Damage.LOG_READ if isinstance(error, LogUnreadable) else Damage.LOG
         self.damaged(hosted, fault, "the log that it goes on with is damaged", self._end_of_damage(hosted, error))
 
@@ -179,7 +179,7 @@ class Repairs:
 
         def can_resume() -> bool:
             log_continues = applied >= hosted.replica.first_position - 1
-            is_going = hosted.dropped or hosted.store_state.phase is StorePhase.RECORDED
+            is_going = hosted.dropped or hosted.lifecycle.store_state.phase is StorePhase.RECORDED
             return hosted.health.faults == {Damage.LOG_READ} and log_continues and not is_going
 
         while can_resume():
@@ -192,7 +192,7 @@ class Repairs:
                 waited += UNREADABLE_TIMEOUT_S / 10
             else:
                 if can_resume():
-                    hosted.state_restored()
+                    hosted.lifecycle.state_restored()
                     return True
         return False
 
@@ -229,7 +229,7 @@ class Repairs:
                     raise
                 _log.error("partition %d cannot be rebuilt now: %s", hosted.partition_id, error)
                 return None
-        hosted.change_health(Found(Damage.SNAPSHOT, "it has no intact snapshot"))
+        hosted.lifecycle.change_health(Found(Damage.SNAPSHOT, "it has no intact snapshot"))
         return None
 
     def _newest_installed(self, hosted: HostedReplica) -> Snapshot | None:
@@ -300,7 +300,7 @@ class Repairs:
     def _block(self, hosted: HostedReplica, reason: str) -> None:
         if hosted.health.is_damaged and hosted.health.blocking_reason != reason:
             _log.warning("partition %d: %s", hosted.partition_id, reason)
-            hosted.change_health(Blocked(reason))
+            hosted.lifecycle.change_health(Blocked(reason))
 
     async def _declare_beyond_repair(self, hosted: HostedReplica) -> None:
         """Record that no intact source exists. The search for one goes on.
@@ -308,7 +308,7 @@ class Repairs:
         The replica may then serve its intact rows, but only if its row sum shows that none is hidden. So the store is
         verified first.
         """
-        if hosted.awaits_verification:
+        if hosted.lifecycle.awaits_verification:
             return
         try:
             if not (hosted.health.hides_rows or hosted.dropped):
@@ -318,5 +318,5 @@ class Repairs:
         except StoreError:
             return
         if hosted.health.state is HealthState.REPAIRING:
-            hosted.change_health(NoSource())
+            hosted.lifecycle.change_health(NoSource())
             _log.error("partition %d is damaged beyond repair: %s", hosted.partition_id, REMEDY)

@@ -23,7 +23,7 @@ from trizone.storagenode.storage.snapshot_recovery import log_lost_state, reject
 
 async def restore_postponed(parts: NodeParts, copier: SnapshotCopier) -> None:
     """Restore the snapshots that the start has left, smallest first. Raises OSError and StoreError as a start would."""
-    postponed = [hosted for hosted in parts.replicas if hosted.awaits_restore]
+    postponed = [hosted for hosted in parts.replicas if hosted.lifecycle.awaits_restore]
     snapshots = {hosted: parts.folder.all(hosted.partition_id, hosted.replica.replica)[-1] for hosted in postponed}
     for hosted, snapshot in sorted(snapshots.items(), key=lambda each: each[1].manifest.store_bytes):
         while not await _attempt(parts, copier, hosted, snapshot):  # noqa: ASYNC110  no event tells of free space
@@ -35,7 +35,9 @@ async def _attempt(parts: NodeParts, copier: SnapshotCopier, hosted: HostedRepli
     build = partial(copier.restore, hosted, snapshot, verifies=False)  # the background scrub checks the rows later
     size = snapshot.manifest.row_bytes or snapshot.manifest.size
     try:
-        await parts.replacer.replace(hosted, Replacement(Cause.POSTPONED, build, lambda: hosted.awaits_restore, size))
+        await parts.replacer.replace(
+            hosted, Replacement(Cause.POSTPONED, build, lambda: hosted.lifecycle.awaits_restore, size)
+        )
     except NoRoom:
         return False
     except HalfReplaced:
@@ -44,14 +46,14 @@ async def _attempt(parts: NodeParts, copier: SnapshotCopier, hosted: HostedRepli
         if is_out_of_space(error):
             parts.space.write_failed(error)
             return False
-        if hosted.awaits_restore:
+        if hosted.lifecycle.awaits_restore:
             await parts.executor.run(partial(reject_snapshot, parts.folder, snapshot, error))
     except Exception as error:  # the snapshot stays, for a restart with mended code
         hosted.contain(ReplicaWork.REBUILD, error)
-    if hosted.awaits_restore:  # a successful swap ends the wait, so the snapshot was of no use
-        hosted.stop_awaiting(Cause.POSTPONED)
+    if hosted.lifecycle.awaits_restore:  # a successful swap ends the wait, so the snapshot was of no use
+        hosted.lifecycle.stop_awaiting(Cause.POSTPONED)
         if choose_sources(Offers(hosted.replica.first_position, hosted.store.applied().position)):
-            hosted.state_restored()  # the log reaches back far enough to be replayed into the present store
+            hosted.lifecycle.state_restored()  # the log reaches back far enough to be replayed into the present store
         else:
             log_lost_state(hosted.partition_id, hosted.replica.first_position)
             hosted.touch()

@@ -156,7 +156,7 @@ class Scrub:
             await self._dates.save()
             with containing(hosted, ReplicaWork.SCRUB):
                 await self.check(hosted)
-            if ReplicaState.LOCKED in hosted.states:
+            if ReplicaState.LOCKED in hosted.lifecycle.states:
                 locked.append(hosted)
         await self._dates.save(at_once=True)
         return locked

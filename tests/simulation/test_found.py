@@ -82,7 +82,7 @@ def test_a_replica_may_be_dropped_while_somebody_waits_for_its_log() -> None:
         _, of_all_else = member.executors
         usual = of_all_else.fastest, of_all_else.slowest
         of_all_else.fastest = of_all_else.slowest = 3.0
-        hosted.perform(Effects(load=(1, 1)))
+        hosted.raft.perform(Effects(load=(1, 1)))
         node.peers.fetch(link, hosted, Fetch(peer, 1, 1 << 20))
         await asyncio.sleep(0)  # both have asked for a thread
         of_all_else.fastest, of_all_else.slowest = usual
@@ -105,7 +105,7 @@ def test_a_snapshot_may_come_while_somebody_waits_for_what_it_replaces() -> None
         member = made.node("node-b")
         life, (hosted, *_) = member.lives, made.node("node-b").hosted_all()
         assert hosted.replica.first_position > 1, "the log was trimmed"
-        hosted.perform(Effects(load=(1, 1)))
+        hosted.raft.perform(Effects(load=(1, 1)))
         await asyncio.sleep(1.0)
         await made.settle()
         assert member.lives == life
@@ -134,7 +134,7 @@ def test_a_change_of_members_that_was_cut_short_does_not_keep_a_replica_of_a_tab
                 network.cut(name, member.name)
         agreed, node = hosted.replica.membership, made.node(name).node
         assert node is not None
-        hosted.perform(
+        hosted.raft.perform(
             hosted.replica.reconfiguration.change(AddLearner(Member(1 << 30, 1 << 30)), node.clock.boottime())
         )
         assert hosted.replica.membership.version > agreed.version

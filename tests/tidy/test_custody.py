@@ -21,7 +21,7 @@ GUARDED = {
     # Besides a checkpoint, these let the log be trimmed: a snapshot, a peer's, and a log replica's leader.
     r".*log\.append_snapshot": {
         "storagenode/snapshots/copier.py",
-        "storagenode/replicas/hosted.py",
+        "storagenode/replicas/raft_driver.py",
         "storagenode/snapshots/trimmer.py",
     },
 }

@@ -1,4 +1,4 @@
-"""Only `HostedReplica` assigns its fields. Other modules call its transitions."""
+"""Only `HostedReplica`, its Raft driver and its lifecycle assign their fields. Other modules call their transitions."""
 
 import ast
 import re
@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.sources import PACKAGES, ROOT, python_files, tree
 
-OWNER = "storagenode/replicas/hosted.py"
+OWNERS = [f"storagenode/replicas/{name}.py" for name in ("hosted", "raft_driver", "lifecycle")]
 NOT_REPLICAS = re.compile(r"self|query|.*\bstore")
 """The expressions that have fields of the same names."""
 
@@ -24,21 +24,22 @@ def assignments(module):
 
 @cache
 def fields():
-    return {name for target, name in assignments(tree(OWNER)) if target == "self"}
+    return {name for owner in OWNERS for target, name in assignments(tree(owner)) if target == "self"}
 
 
 def intrusions(module):
     return [
         f"{target}.{name}"
         for target, name in assignments(module)
-        if target.endswith(("hosted", ".splitting")) or (name in fields() and not NOT_REPLICAS.fullmatch(target))
+        if target.endswith(("hosted", "hosted()", "raft", "lifecycle", ".splitting"))
+        or (name in fields() and not NOT_REPLICAS.fullmatch(target))
     ]
 
 
 def test_no_other_module_assigns_a_field_of_a_replica():
     paths = [path for path in python_files(*PACKAGES) if re.search(r"\bhosted\b", (ROOT / path).read_text())]
     assert "storagenode/replicas/registry.py" in paths
-    assert not {path: found for path in paths if path != OWNER and (found := intrusions(tree(path)))}
+    assert not {path: found for path in paths if (found := intrusions(tree(path)))}
 
 
 @pytest.mark.parametrize(
@@ -48,6 +49,8 @@ def test_no_other_module_assigns_a_field_of_a_replica():
         "self._hosted.steps += 1",
         "held, parent.splitting.held = [], None",
         "hosted.new_flag = True",
+        "hosted.lifecycle.new_flag = True",
+        "self._hosted().new_flag = True",
         "setattr(replicas[1], 'locked', True)",
     ],
 )

@@ -2,7 +2,7 @@
 
 The caller passes a `Replacement` to `Replacer.replace`. That takes the node's lock, checks for space, builds the store,
 checks that it is still wanted, *swaps* it in, resumes the replica, and deletes the store that is left over. The `RULES`
-in `causes.py` say how these steps differ by cause, and `hosted.store_state` tracks how far they have come.
+in `causes.py` say how these steps differ by cause, and `hosted.lifecycle.store_state` tracks how far they have come.
 
 A peer's snapshot has one more step: it is *recorded* in the log before the swap, after which there is no way back. A
 `Swap` owns the files of the store that is not in use: the new one before the swap, and the old one after it.
@@ -82,7 +82,7 @@ class Replacer:
         async with self.lock:
             if not _is_wanted(hosted, replacement):
                 return False
-            with hosted.replacing_store(replacement.cause):
+            with hosted.lifecycle.replacing_store(replacement.cause):
                 return await self._build_and_swap(hosted, replacement)
 
     async def _build_and_swap(self, hosted: HostedReplica, replacement: Replacement) -> bool:
@@ -121,7 +121,7 @@ class Replacer:
         if not _passes_last_check(hosted, replacement, staged.store):
             return False
         with _without_way_back(hosted):
-            hosted.record_snapshot(manifest)
+            hosted.lifecycle.record_snapshot(manifest)
         await self._flusher.flushed()
         waited_s = 0.0
         with _without_way_back(hosted, HalfReplaced):
@@ -152,7 +152,7 @@ class Replacer:
             if hosted.dropped or not is_allowed():
                 return False
             with _without_way_back(hosted, OSError, StoreError):
-                hosted.swap_store(replacement.cause, restoration.swap)
+                hosted.lifecycle.swap_store(replacement.cause, restoration.swap)
             with _without_way_back(hosted):
                 _resume(hosted, replacement, ids)
             replacement.on_resumed()
@@ -208,12 +208,14 @@ def _is_wanted(hosted: HostedReplica, replacement: Replacement) -> bool:
     `unverified_copies` are jobs that have read the store and will check it for damage. After a silent swap they would
     check the new file instead.
     """
-    would_hide_damage = RULES[replacement.cause].resumption is Resumption.SAME_ROWS and hosted.unverified_copies
+    would_hide_damage = (
+        RULES[replacement.cause].resumption is Resumption.SAME_ROWS and hosted.lifecycle.unverified_copies
+    )
     return not (hosted.dropped or would_hide_damage) and replacement.is_wanted()
 
 
 def _may_swap(hosted: HostedReplica, replacement: Replacement) -> bool:
-    return hosted.store_state.may_swap(replacement.cause) and _is_wanted(hosted, replacement)
+    return hosted.lifecycle.store_state.may_swap(replacement.cause) and _is_wanted(hosted, replacement)
 
 
 def _passes_last_check(hosted: HostedReplica, replacement: Replacement, new: Store) -> bool:
@@ -243,10 +245,10 @@ async def _read_ids(hosted: HostedReplica, replacement: Replacement, new: Store)
 def _resume(hosted: HostedReplica, replacement: Replacement, ids: IdReader | None) -> None:
     match RULES[replacement.cause].resumption:
         case Resumption.NEW_MACHINE:
-            hosted.state_replaced()
+            hosted.lifecycle.state_replaced()
         case Resumption.REPLAY:
-            hosted.lose_state()
-            hosted.state_restored(replacement.parent, ids)
+            hosted.lifecycle.lose_state()
+            hosted.lifecycle.state_restored(replacement.parent, ids)
         case Resumption.INSTALL:
-            hosted.state_replaced(ids=ids)
-            hosted.perform(hosted.replica.snapshots.installed())
+            hosted.lifecycle.state_replaced(ids=ids)
+            hosted.raft.perform(hosted.replica.snapshots.installed())

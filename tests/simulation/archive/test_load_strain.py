@@ -123,7 +123,7 @@ def test_a_backfill_whose_target_is_deleted_holds_up_no_compaction(deleted, step
         with delayed(BlockLoader, step, 2) as begun:
             await call(ward, "UpdateTable", index_request(TABLE, "copy"))
             assert await until(lambda: begun, 10)
-            sources = [hosted for hosted in replicas(ward) if hosted.unverified_copies]
+            sources = [hosted for hosted in replicas(ward) if hosted.lifecycle.unverified_copies]
             if deleted == "index":
                 updates = [{"Delete": {"IndexName": "copy"}}]
                 await call(ward, "UpdateTable", {"TableName": TABLE, "GlobalSecondaryIndexUpdates": updates})
@@ -131,7 +131,7 @@ def test_a_backfill_whose_target_is_deleted_holds_up_no_compaction(deleted, step
                 with patch.object(delete_table, "check_global_indexes_built"):  # as for `trizone table delete`
                     await call(ward, "DeleteTable", {"TableName": TABLE})
             await asyncio.sleep(8)
-        assert [len(hosted.unverified_copies) for hosted in sources] == [0]
+        assert [len(hosted.lifecycle.unverified_copies) for hosted in sources] == [0]
 
     gc.disable()  # a node's oldest objects may wait for days until they are collected
     try:
@@ -176,9 +176,9 @@ def test_a_backfill_whose_index_lags_holds_up_no_compaction():
         with delayed(BlockLoader, "_send", 1) as begun, patch.object(IndexSender, "send"):
             await call(ward, "UpdateTable", index_request(TABLE, "copy"))
             assert await until(lambda: begun, 10)
-            (source,) = [hosted for hosted in replicas(ward) if hosted.unverified_copies]
+            (source,) = [hosted for hosted in replicas(ward) if hosted.lifecycle.unverified_copies]
             await call(ward, "PutItem", {"TableName": TABLE, "Item": {"id": {"S": "new"}, "group": {"S": "g"}}})
-            assert await until(lambda: not source.unverified_copies, 10)
+            assert await until(lambda: not source.lifecycle.unverified_copies, 10)
             assert any(unfinished_indexes(ward.cluster))
         await await_jobs(ward)
         assert not any(wrong_indexes(ward.cluster))

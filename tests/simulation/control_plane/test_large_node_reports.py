@@ -24,7 +24,7 @@ def test_a_new_role_is_reported_at_once_and_new_items_with_the_next_scan():
         node.report_soon()
         before = {each.partition for each in node.reports.report().replicas if each.serving}
         leader = node.hosted(min(before))
-        leader.perform(leader.replica.elections.step_down(node.clock.boottime()))
+        leader.raft.perform(leader.replica.elections.step_down(node.clock.boottime()))
         with patch.object(replica_reports, "replica_state", wraps=replica_reports.replica_state) as looked:
             after = {each.partition for each in node.reports.report().replicas if each.serving}
         assert (before - after, looked.call_count) == ({leader.partition_id}, 1)

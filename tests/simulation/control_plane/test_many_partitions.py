@@ -17,7 +17,7 @@ from tests.support.simulated.process import current_process
 from tests.support.waiting import until
 from trizone.replication.effects import NOTHING
 from trizone.storagenode.control.admin_session import AdminSession
-from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.raft_driver import RaftDriver
 
 ROOMY_LOG = {"log_segment_bytes": 8 << 20, "log_bytes_max": 1 << 30}
 RECOVERY_SECONDS = 5.0
@@ -26,22 +26,22 @@ RECOVERY_SECONDS = 5.0
 @contextmanager
 def steps_take(seconds):
     """Each step of a replica that has an effect keeps its process busy for so long, in virtual time."""
-    perform, steps = HostedReplica.perform, Counter()
+    perform, steps = RaftDriver.perform, Counter()
     loop = asyncio.get_running_loop()
 
     def pay(process):
         loop.call_later(steps.pop(process) * seconds, process.resume)
 
-    def charged(hosted, effects, *rest):
+    def charged(driver, effects, *rest):
         if effects is not NOTHING:
             process = current_process()
             if process not in steps:
                 process.stop()
                 loop.call_soon(pay, process, context=Context())
             steps[process] += 1
-        perform(hosted, effects, *rest)
+        perform(driver, effects, *rest)
 
-    with patch.object(HostedReplica, "perform", charged):
+    with patch.object(RaftDriver, "perform", charged):
         yield
 
 

@@ -70,7 +70,7 @@ def take_keys(made, name, hosted):
     def forget():
         made.node(name).node.keys.ring.forget(hosted.store.keys.record.keys)
         hosted.store.keys.refresh()
-        hosted.lock_if_keyless()
+        hosted.lifecycle.lock_if_keyless()
 
     made.cluster.keys.cut_off.add(name)
     made.node(name).process.call(forget)

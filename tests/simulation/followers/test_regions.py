@@ -144,7 +144,7 @@ def test_no_consistent_read_passes_while_only_the_table_is_set_back(unaware):
         with ignorance:
             for node in disaster.others:
                 for hosted in node.hosted_of(TABLE):
-                    hosted.lose_state()
+                    hosted.lifecycle.lose_state()
             disaster.survivor.start()
             reader = asyncio.create_task(watch_reads(regions, wrong, "abc"))
             await asyncio.sleep(10)

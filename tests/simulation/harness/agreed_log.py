@@ -14,6 +14,7 @@ from trizone.cluster.encryption.envelope import TableCipher
 from trizone.dynamo.table import decode_table
 from trizone.replication.messages import MEMBERSHIP, NORMAL, Entry
 from trizone.storagenode.core.store_errors import StoreError
+from trizone.storagenode.replicas.apply_queue import ApplyQueue
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.commands.codec import SCHEMA
 from trizone.storagenode.state.commands.encrypted import ENCRYPTED, decrypt_payload, may_show_items
@@ -110,11 +111,11 @@ class AgreedLog:
 @contextmanager
 def watching(log: Callable[[], AgreedLog]) -> Iterator[None]:
     """See what is applied, as long as this holds. `log`: that of the cluster whose code is running."""
-    apply = HostedReplica._apply
+    apply = ApplyQueue.commit
 
-    def applied(hosted: HostedReplica, entries: tuple[Entry, ...]) -> None:
-        log().note(hosted, entries)
-        apply(hosted, entries)
+    def applied(queue: ApplyQueue, entries: tuple[Entry, ...]) -> None:
+        log().note(queue._hosted(), entries)
+        apply(queue, entries)
 
-    with patch.object(HostedReplica, "_apply", applied):
+    with patch.object(ApplyQueue, "commit", applied):
         yield

@@ -86,7 +86,9 @@ class FileRebuild:
         await world.check_items()
         await asyncio.sleep(1)
         for member in world.cluster.nodes:
-            assert not [each for each in member.hosted_all() if each.unverified_copies or each.applying.mirrors]
+            assert not [
+                each for each in member.hosted_all() if each.lifecycle.unverified_copies or each.applying.mirrors
+            ]
         assert not list(world.node(self.target).folder.glob("partitions.staged/*received*"))
 
 

@@ -32,7 +32,7 @@ class Promises:
 
         def changed(node: NodeEvents, hosted: HostedReplica) -> None:
             partition, epoch = hosted.partition_id, hosted.replica.epoch
-            if hosted.replica.role == "leader" and hosted.led_epoch != epoch:
+            if hosted.replica.role == "leader" and hosted.raft.led_epoch != epoch:
                 if (partition, epoch) in self._led:
                     self.wrong.append(f"partition {partition}: epoch {epoch} is led twice")
                 self._led.add((partition, epoch))

@@ -73,7 +73,7 @@ def test_a_wait_ends_with_a_commit_or_its_time_and_is_neither_load_nor_slow(capl
             assert all(page.at_head for page in pages)
             assert seconds == pytest.approx(expected, abs=0.2)
             assert waiter.leader.node.requests - before < 10
-        assert not any(hosted.watchers for hosted in waiter.leader.hosted_all())
+        assert not any(hosted.applying.watchers for hosted in waiter.leader.hosted_all())
 
         with patch.object(stream_waits, "WAITS_MAX", 1):
             first = await waiter.wait()

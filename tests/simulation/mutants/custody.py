@@ -101,7 +101,7 @@ add(
     "failed sync",
     WRONG_PAGES,
     replaced(Checkpoints, "sync_failed", lambda *_: None),
-    edited(Checkpointing, "_await", "await hosted.sync_failed(error, self._parts.executor)", "pass"),
+    edited(Checkpointing, "_await", "await hosted.lifecycle.sync_failed(error, self._parts.executor)", "pass"),
 )
 add(
     "a start after a kill trusts the page cache",

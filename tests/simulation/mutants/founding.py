@@ -136,7 +136,7 @@ def _recovered_replicas_lead(epoch_of):
         def changed(self, partition, topology):
             follow(self, partition, topology)
             for hosted in self._directory:
-                hosted.perform(
+                hosted.raft.perform(
                     hosted.replica.elections.lead_first_epoch(epoch_of(hosted), self._context.clock.boottime())
                 )
 

@@ -24,6 +24,7 @@ from trizone.dynamo.table import encode_table
 from trizone.replication.messages import Entry
 from trizone.storagenode.log import records
 from trizone.storagenode.log.frame_files import FrameFiles
+from trizone.storagenode.replicas.apply_queue import ApplyQueue
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.snapshots.copier import SnapshotCopier
@@ -167,8 +168,8 @@ def apply_reads_the_catalog() -> Iterator[None]:
     """A new schema takes effect as the catalog has it by then, not as the log says."""
 
     def make(apply: Any) -> Any:
-        def applied(self: HostedReplica, entries: tuple[Entry, ...]) -> None:
-            wanted = self.proposals.wanted_schema
+        def applied(self: ApplyQueue, entries: tuple[Entry, ...]) -> None:
+            wanted = self._hosted().proposals.wanted_schema
             if wanted is not None:
                 newest = commands.encode_schema(encode_table(wanted))
                 entries = tuple(
@@ -179,7 +180,7 @@ def apply_reads_the_catalog() -> Iterator[None]:
 
         return applied
 
-    with wrapped(HostedReplica, "_apply", make):
+    with wrapped(ApplyQueue, "commit", make):
         yield
 
 

@@ -161,11 +161,11 @@ def test_a_new_region_gets_an_item_that_was_hidden_from_its_backfill(event):
             patch.object(ReaderLoop, "wake", wake_later),
         ):
             await regions.update_replica(EAST, "Create", WEST)
-            assert await until(lambda: step.called and hosted.unverified_copies, 20, step=0.05)
+            assert await until(lambda: step.called and hosted.lifecycle.unverified_copies, 20, step=0.05)
             await event(regions, EAST)
             assert regions.states(EAST)[WEST] == "FILLING"
         assert await until(lambda: regions.states(WEST) == {EAST: "ACTIVE", WEST: "ACTIVE"}, 60, step=0.05)
         assert await ids(regions, WEST) == "".join(sorted(NAMES))
-        assert not hosted.unverified_copies
+        assert not hosted.lifecycle.unverified_copies
 
     run(story, EAST, WEST)

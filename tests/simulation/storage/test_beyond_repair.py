@@ -30,7 +30,7 @@ def damage_all(world, partition, damage):
     for node in world.cluster.nodes:
         for hosted in node.hosted_all():
             if hosted.partition_id == partition:
-                hosted.set_health(damage)
+                hosted.lifecycle.set_health(damage)
 
 
 @pytest.mark.rotating_repeats
@@ -81,7 +81,7 @@ def test_a_damaged_follower_sends_a_new_router_to_the_leader(damage):
         await router.crash()
         world.cluster.start()
         assert await until(lambda: router.ready, 5)
-        replica(world, first).set_health(damage)
+        replica(world, first).lifecycle.set_health(damage)
         world.node(first).hand_over_all()
         hosted = replica(world, first)
         assert await until(lambda: hosted.replica.leader not in (0, hosted.replica.replica), 5)
@@ -120,7 +120,7 @@ def test_an_eventual_read_finds_the_one_intact_follower(intact):
         damage_all(
             world, replica(world, "node-a").partition_id, ReplicaHealth(HealthState.REPAIRING, frozenset([Damage.ROW]))
         )
-        replica(world, followers[intact]).set_health(WHOLE)
+        replica(world, followers[intact]).lifecycle.set_health(WHOLE)
         assert (await world.client.call_once("GetItem", {"TableName": TABLE, "Key": KEYS[0]})).error == ""
 
     run(1, story, in_memory=True)

@@ -20,7 +20,7 @@ def test_a_late_flush_does_not_apply_a_commit_whose_prepare_was_discarded():
             applied = hosted.partition.applied
             commit = Entry(applied.epoch, applied.position + 2, encode_finish(True, 1, bytes(16), [b"key"]), NORMAL)
             hosted.drop()
-            hosted.perform(Effects(apply=(commit,)))
+            hosted.raft.perform(Effects(apply=(commit,)))
             hosted.applying.flush()
             assert hosted.partition.applied == applied
         await cluster.close()

@@ -31,7 +31,7 @@ def test_the_longest_log_and_the_only_state_are_on_different_nodes(monkeypatch, 
         for name in empty.disk.list("data/snapshots"):
             empty.disk.remove(f"data/snapshots/{name}")
         empty.start()
-        assert await until(lambda: any(each.store_state.is_fetching for each in empty.hosted_all()), 10)
+        assert await until(lambda: any(each.lifecycle.store_state.is_fetching for each in empty.hosted_all()), 10)
         await behind.crash()
         await made.write(5)
         await first.crash()

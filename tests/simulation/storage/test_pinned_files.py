@@ -106,7 +106,7 @@ def test_it_goes_on_when_another_replica_becomes_the_leader():
         await rebuild.begin(pieces=1)
         (third,) = {member.name for member in world.cluster.nodes} - {rebuild.source, rebuild.target}
         hosted, now = rebuild.sender, world.node(rebuild.source).clock.boottime()
-        hosted.perform(hosted.replica.elections.hand_over(replica(world, third).replica.replica, now))
+        hosted.raft.perform(hosted.replica.elections.hand_over(replica(world, third).replica.replica, now))
         assert await until(lambda: replica(world, third).serving, 2)
         assert not installed(world, rebuild.target)
         await rebuild.finish()
@@ -125,7 +125,7 @@ def test_two_peers_fetch_at_once():
         world.node(third).disk.remove_tree("data/snapshots")
         world.node(third).start()
         await rebuild.begin()
-        assert await until(lambda: len(rebuild.sender.unverified_copies) == 2, 30)
+        assert await until(lambda: len(rebuild.sender.lifecycle.unverified_copies) == 2, 30)
         await rebuild.finish()
         assert (rebuild.offers, installed(world, third)) == (["file", "file"], 1)
 
@@ -158,7 +158,7 @@ def test_it_finishes_beside_a_thousand_puts_a_second_by_hurrying_and_gathering_t
         await rebuild.prepare(world, size=15_000)
         await rebuild.begin(pieces=1)
         size = rebuild.sender.store.space().file
-        largest = await write_and_read(rebuild, world, lambda: not rebuild.sender.unverified_copies, 1000)
+        largest = await write_and_read(rebuild, world, lambda: not rebuild.sender.lifecycle.unverified_copies, 1000)
         await rebuild.finish()
         assert rebuild.offers == ["file"]
         assert any(reply.hurries for _, reply in rebuild.calls)
@@ -178,7 +178,7 @@ def test_a_stalled_receiver_loses_its_pin_at_the_limit_and_gets_a_snapshot(spare
             await rebuild.begin(pieces=1)
         world.cluster.network.cut(rebuild.source, rebuild.target)
         size, limit = rebuild.sender.store.space().file, min(pin_growth.LIMIT_BYTES_MIN, spare_bytes // 2)
-        largest = await write_and_read(rebuild, world, lambda: not rebuild.sender.unverified_copies, 50)
+        largest = await write_and_read(rebuild, world, lambda: not rebuild.sender.lifecycle.unverified_copies, 50)
         assert 0.8 * limit < largest - size < limit + (400 << 10)
         assert node.snapshots.trimmer._sent(rebuild.sender.partition_id) is None
         world.cluster.network.mend()
@@ -213,7 +213,7 @@ def test_a_pin_leaves_space_that_has_become_scarce_since_it_began():
         store, space = rebuild.sender.store, rebuild.node(rebuild.source).space
         end = RESERVE + (2 << 20) + store.space().file
         with patch.object(world.node(rebuild.source).disk, "free", lambda _: end - store.space().file):
-            await write_and_read(rebuild, world, lambda: not rebuild.sender.unverified_copies, 10)
+            await write_and_read(rebuild, world, lambda: not rebuild.sender.lifecycle.unverified_copies, 10)
             await asyncio.sleep(2)
             assert not space.short
         world.cluster.network.mend()
@@ -230,7 +230,7 @@ def test_a_sender_without_room_for_a_new_snapshot_falls_back_to_the_one_that_it_
         with patch.object(world.node(rebuild.source).disk, "free", lambda _: store.space().live // 2):
             await asyncio.sleep(2)
             await rebuild.begin(pieces=1)
-            (pin,) = rebuild.sender.unverified_copies
+            (pin,) = rebuild.sender.lifecycle.unverified_copies
             await write_and_read(rebuild, world, lambda: pin.is_released, 20)
             await rebuild.finish()
         assert rebuild.offers == ["file", "snapshot"]
@@ -421,7 +421,7 @@ def test_an_encrypted_file_goes_only_to_a_peer_that_can_verify_its_rows(keyless,
         def forget():
             world.node(name).node.keys.ring.forget(hosted.store.keys.record.keys)
             hosted.store.keys.refresh()
-            hosted.lock_if_keyless()
+            hosted.lifecycle.lock_if_keyless()
 
         hosted = replica(world, name)
         world.cluster.keys.cut_off.add(name)
@@ -478,7 +478,7 @@ def test_the_log_stays_while_the_receiver_verifies_but_the_pin_does_not():
         await verifying.wait()
         position = rebuild.sender.store.applied().position
         await asyncio.sleep(1.5 * IDLE_SECONDS)
-        assert not rebuild.sender.unverified_copies
+        assert not rebuild.sender.lifecycle.unverified_copies
         await world.write(100)
         rebuild.node(rebuild.source).snapshots.keeper.want(rebuild.sender)
         await world.rest()

@@ -152,9 +152,9 @@ def test_a_postponed_restore_needs_room_for_its_rows_but_no_reserve(monkeypatch)
             with free_space(rows - 1):
                 hosted = await start_alone(world)
                 await asyncio.sleep(2)
-                assert hosted.store_state.is_postponed
+                assert hosted.lifecycle.store_state.is_postponed
                 with free_space(rows):
-                    assert await until(lambda: not hosted.store_state.is_postponed, 5.0)
+                    assert await until(lambda: not hosted.lifecycle.store_state.is_postponed, 5.0)
             await recover(world)
 
     run(1, story, expected_errors=("short of space",))
@@ -171,7 +171,7 @@ def test_a_store_from_before_the_start_of_the_log_makes_room_for_its_replacement
             await cut_all(world)
         with free_space(0):
             hosted = await start_alone(world, "node-b")
-            assert hosted.store_state.is_postponed
+            assert hosted.lifecycle.store_state.is_postponed
             assert not hosted.store.applied().position
         await recover(world)
 
@@ -220,7 +220,7 @@ def test_a_start_restores_a_snapshot_over_an_empty_store_that_has_taken_a_checkp
         with patch.object(LmdbStores, "roll_back", return_value=False), free_space(0):
             hosted = await start_alone(world, "node-b")
             assert await until(lambda: hosted.store.checkpoints.is_current, 5.0)
-            assert hosted.store_state.is_postponed
+            assert hosted.lifecycle.store_state.is_postponed
             await world.node("node-b").crash()
         with patch("tests.simulation.harness.cluster.Seams", restoring_at_start(1 << 30)):
             assert (await start_alone(world, "node-b")).store.applied().position

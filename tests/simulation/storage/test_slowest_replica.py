@@ -42,7 +42,7 @@ async def hand_over(world, name):
     assert await until(lambda: any(each.serving for node in world.cluster.nodes for each in node.hosted_of(TABLE)), 20)
     if (old := leader(world)) != name:
         hosted, now = replica(world, old), world.node(old).clock.boottime()
-        hosted.perform(hosted.replica.elections.hand_over(replica(world, name).replica.replica, now))
+        hosted.raft.perform(hosted.replica.elections.hand_over(replica(world, name).replica.replica, now))
     assert await until(lambda: replica(world, name).serving, 20)
 
 

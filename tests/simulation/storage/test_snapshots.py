@@ -397,7 +397,7 @@ def test_a_finished_transfer_does_not_fill_the_log_before_it_times_out(hands_ove
         if hands_over:
             hosted = replica(made, source)
             now = made.node(source).clock.boottime()
-            hosted.perform(hosted.replica.elections.hand_over(replica(made, away).replica.replica, now))
+            hosted.raft.perform(hosted.replica.elections.hand_over(replica(made, away).replica.replica, now))
             assert await until(lambda: replica(made, away).serving, 5)
         for _ in range(12):
             await made.write(MANY // 4)

@@ -190,8 +190,8 @@ async def other_scans_evict_it(world):
     for scan_id in range(100, 100 + verified_scans.SCANS_MAX):
         await scan(world, scan_id, rereads=True, limit=1)
     hosted = replica(world, leader(world))
-    assert len(hosted.unverified_copies) == verified_scans.SCANS_MAX
-    for copy in list(hosted.unverified_copies):  # only the first scan's hold on compactions is in question
+    assert len(hosted.lifecycle.unverified_copies) == verified_scans.SCANS_MAX
+    for copy in list(hosted.lifecycle.unverified_copies):  # only the first scan's hold on compactions is in question
         copy.close()
 
 
@@ -286,9 +286,9 @@ def test_a_snapshot_that_is_no_longer_wanted_holds_up_no_compaction():
         _, hosted = await filled(world, leader)
         with patch.object(Verification, "step", return_value=False):
             await recover(True)
-            assert await until(lambda: hosted.unverified_copies, 10)
+            assert await until(lambda: hosted.lifecycle.unverified_copies, 10)
             await recover(False)
-            assert await until(lambda: not hosted.unverified_copies, 60, step=1)
+            assert await until(lambda: not hosted.lifecycle.unverified_copies, 60, step=1)
 
     run(1, story)
 
@@ -305,8 +305,8 @@ def test_a_backup_reads_again_if_its_source_was_compacted_in_the_same_term():
         hosted.store._on_disk().write(lambda writing: writing.put(layout.ITEM + key, stale), lambda: None)
         with patch.object(Verification, "step", return_value=False):
             started = await call(world, "CreateBackup", TableName=TABLE, BackupName="one")
-            assert await until(lambda: hosted.unverified_copies, 10)
-            (copy,) = hosted.unverified_copies
+            assert await until(lambda: hosted.lifecycle.unverified_copies, 10)
+            (copy,) = hosted.lifecycle.unverified_copies
             copy.close()
             await copier._compact(hosted, snapshot)
         assert copier.compacted
@@ -367,7 +367,7 @@ def test_an_index_has_every_item_although_its_damaged_source_has_stepped_down():
             await the_leader_moves(world)
         await asyncio.sleep(15)
         assert (await call(world, "Scan", TableName=TABLE, IndexName="by-n"))["Count"] == ITEMS
-        assert not hosted.unverified_copies
+        assert not hosted.lifecycle.unverified_copies
 
     run(1, story)
 

@@ -98,7 +98,7 @@ class LoneNode(StorageNode):
     ) -> HostedReplica:
         """Open a replica that serves and holds its lease. Its log begins after the state of `store`."""
         hosted = self._open(partition_id, table, store, self.identity.node, log_only_node)
-        hosted.perform(hosted.replica.elections.lead_first_epoch(hosted.replica.epoch, self.clock.boottime()))
+        hosted.raft.perform(hosted.replica.elections.lead_first_epoch(hosted.replica.epoch, self.clock.boottime()))
         commit(hosted)
         if hosted.partition.schema is None:
             hosted.want_schema(table)
@@ -159,17 +159,17 @@ class LoneNode(StorageNode):
         replica = hosted.replica
         epoch = replica.epoch + 1
         self.depose(hosted)
-        hosted.perform(replica.elections.start_election(self.clock.boottime()))
+        hosted.raft.perform(replica.elections.start_election(self.clock.boottime()))
         for pre in (True, False):
-            hosted.step(VoteReply(_first_peer(hosted), replica.replica, epoch, granted=True, pre=pre))
-        hosted.perform(replica.tick(self.clock.boottime() + self.timing.lease))  # the wait for old leases ends
+            hosted.raft.step(VoteReply(_first_peer(hosted), replica.replica, epoch, granted=True, pre=pre))
+        hosted.raft.perform(replica.tick(self.clock.boottime() + self.timing.lease))  # the wait for old leases ends
         commit(hosted)
         self.answer_beats()
         assert hosted.serving
 
     def depose(self, hosted: HostedReplica) -> None:
         """Make a leader step down."""
-        hosted.perform(hosted.replica.elections.step_down(self.clock.boottime()))
+        hosted.raft.perform(hosted.replica.elections.step_down(self.clock.boottime()))
 
     def write_log(self) -> None:
         """Write the log's pending records to the disk, so that they can be read back."""
@@ -192,9 +192,11 @@ class LoneNode(StorageNode):
 def acknowledge(hosted: HostedReplica, position: int | None = None, *, peer: int = 0) -> None:
     """Commit a leader's log up to `position` or its end, without applying it. By default the first peer answers."""
     replica = hosted.replica
-    hosted.log_flushed(replica.last_position, replica.log.last_epoch)
+    hosted.raft.log_flushed(replica.last_position, replica.log.last_epoch)
     match = replica.last_position if position is None else position
-    hosted.step(AppendReply(peer or _first_peer(hosted), replica.replica, replica.epoch, accepted=True, match=match))
+    hosted.raft.step(
+        AppendReply(peer or _first_peer(hosted), replica.replica, replica.epoch, accepted=True, match=match)
+    )
 
 
 def commit(hosted: HostedReplica, position: int | None = None) -> None:
@@ -209,8 +211,10 @@ def receive(hosted: HostedReplica, *payloads: bytes) -> None:
     last = replica.last_position
     entries = tuple(Entry(replica.epoch, position, each) for position, each in enumerate(payloads, last + 1))
     end = last + len(entries)
-    hosted.step(Append(_first_peer(hosted), replica.replica, replica.epoch, last, replica.log.last_epoch, entries, end))
-    hosted.log_flushed(end, replica.epoch)
+    hosted.raft.step(
+        Append(_first_peer(hosted), replica.replica, replica.epoch, last, replica.log.last_epoch, entries, end)
+    )
+    hosted.raft.log_flushed(end, replica.epoch)
     hosted.applying.flush()
 
 

@@ -129,7 +129,7 @@ OBSTACLES = {
     "says that it has no state": lambda host, _: host.node.peers.link(2).stateless.add(1),
     "unheard of": forget_beats,
     "silent": lambda host, _: host.answering.remove(2),
-    "serves not": lambda host, _: host.replicas[0].change_health(Found(Damage.STORE, "rows are lost")),
+    "serves not": lambda host, _: host.replicas[0].lifecycle.change_health(Found(Damage.STORE, "rows are lost")),
 }
 
 

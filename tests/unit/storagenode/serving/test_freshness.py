@@ -32,7 +32,9 @@ def test_a_follower_is_level_only_once_it_has_applied_what_its_leader_has_commit
         replica = hosted.replica
         last, epoch = replica.last_position, replica.epoch
         entry = Entry(epoch, last + 1, b"", FIRST_OF_EPOCH)
-        hosted.step(Append(replica.leader, replica.replica, epoch, last, replica.log.last_epoch, (entry,), last + 1))
+        hosted.raft.step(
+            Append(replica.leader, replica.replica, epoch, last, replica.log.last_epoch, (entry,), last + 1)
+        )
         assert age_s(node, hosted) == float("inf")
         receive(hosted)
         assert age_s(node, hosted) == 0

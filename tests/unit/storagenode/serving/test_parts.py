@@ -27,7 +27,7 @@ class Exchange:
         self.leader = HostedLeader(self.hosted)
         self.leader.put(item("a", 1, n={"N": "1"}))
         self.leader.apply()
-        self.hosted.set_health(ReplicaHealth(HealthState.STRANDED, frozenset([Damage.ROW])))
+        self.hosted.lifecycle.set_health(ReplicaHealth(HealthState.STRANDED, frozenset([Damage.ROW])))
         self.node.upkeep.repairs.resume = lambda _: None  # the repair has given up
         self._requests = asyncio.Queue()
         self._replies = []
@@ -148,5 +148,5 @@ async def test_a_store_that_breaks_between_the_parts_fails_each_write_that_is_le
     items = [item("b", n) for n in range(4)]
     exchange.leader.put(items[1], operation_id=101)
     broken = ReplicaHealth(HealthState.STRANDED, frozenset([Damage.STORE]))
-    replies = await exchange.serve(puts(items, is_group=is_group), lambda: exchange.hosted.set_health(broken))
+    replies = await exchange.serve(puts(items, is_group=is_group), lambda: exchange.hosted.lifecycle.set_health(broken))
     assert [each.HasField("failure") for each in results(replies, is_group=is_group)] == [0, 1, 1, 1]

@@ -335,7 +335,7 @@ def test_it_ends_when_it_is_of_no_use_any_more(change: str) -> None:
                 if change == "not wanted":
                     hosted.replica.snapshots.cancel_repair()
                 elif change == "no leader":
-                    hosted.perform(hosted.replica.elections.leader_gone(1, transfer.target.node.clock.boottime()))
+                    hosted.raft.perform(hosted.replica.elections.leader_gone(1, transfer.target.node.clock.boottime()))
                 else:
                     transfer.target.node.drop(hosted)
             return reply
@@ -446,7 +446,7 @@ def test_a_request_to_the_wrong_node_gets_no_snapshot(wrong: str) -> None:
         elif wrong == "partition":
             request.partition = 8
         else:
-            transfer.source.hosted.lose_state()
+            transfer.source.hosted.lifecycle.lose_state()
         reply = Reply.FromString(await transfer.source.source.serve(request.SerializeToString()))
         assert reply == Reply(state=Reply.NONE)
 
@@ -522,7 +522,7 @@ async def ask(side, **fields):
 
 
 def lose_leader(side):
-    side.hosted.perform(side.hosted.replica.elections.leader_gone(1, side.node.clock.boottime()))
+    side.hosted.raft.perform(side.hosted.replica.elections.leader_gone(1, side.node.clock.boottime()))
 
 
 @pytest.mark.parametrize("store", ["intact", "lost", "damaged"])
@@ -531,9 +531,9 @@ def test_a_rejected_snapshot_goes_only_if_the_store_can_supply_another(store):
         side = transfer.source
         snapshot = side.put(12, b"no rows")
         if store == "lost":
-            side.hosted.lose_state()
+            side.hosted.lifecycle.lose_state()
         elif store == "damaged":
-            side.hosted.change_health(Found(Damage.STORE, "a bit flipped"))
+            side.hosted.lifecycle.change_health(Found(Damage.STORE, "a bit flipped"))
         await ask(side, manifest=encode_manifest(snapshot.manifest), damaged=True)
         await side.node.run_for(1)
         assert side.folder.all(PARTITION, LEADER) == ([] if store == "intact" else [snapshot])
@@ -546,7 +546,7 @@ def test_another_peers_request_does_not_interrupt_a_download():
         side = transfer.target
         transfer.source.put(12)
         lose_leader(side)
-        side.hosted.lose_state()
+        side.hosted.lifecycle.lose_state()
         await side.node.run_for(10)
         side.hosted.events.install(side.hosted, LEADER)
         await side.node.run_for(1)
@@ -563,12 +563,12 @@ def test_a_deposed_leader_cannot_contradict_a_commit_that_a_peer_has_named():
 
     async def story(transfer):
         side, replica = transfer.target, transfer.target.hosted.replica
-        side.hosted.step(Append(LEADER, REPLICA, 1, 0, 0, (Entry(1, 1, b"", FIRST_OF_EPOCH),), 0))
+        side.hosted.raft.step(Append(LEADER, REPLICA, 1, 0, 0, (Entry(1, 1, b"", FIRST_OF_EPOCH),), 0))
         lose_leader(side)
         await side.node.run_for(10)
         await ask(side, position=1, commit=1, commit_epoch=1, epoch=3)
         assert replica.commit == 1
-        side.hosted.step(Append(replica_id(THIRD_NODE), REPLICA, 2, 0, 0, (Entry(2, 1, b"", FIRST_OF_EPOCH),), 0))
+        side.hosted.raft.step(Append(replica_id(THIRD_NODE), REPLICA, 2, 0, 0, (Entry(2, 1, b"", FIRST_OF_EPOCH),), 0))
         assert not replica.is_contradicted
 
     run(story)

@@ -56,8 +56,8 @@ async def test_the_start_and_the_end_of_a_fetch_are_reported():
         receive(hosted, bytes(200_000))
         touched()
         await node.run_for(CHECK_SECONDS * 0.9)
-    assert hosted.store_state.is_fetching
+    assert hosted.lifecycle.store_state.is_fetching
     assert touched() == [hosted]
     await node.run_for(60)  # the leader never answers
-    assert not hosted.store_state.is_fetching
+    assert not hosted.lifecycle.store_state.is_fetching
     assert touched() == [hosted]

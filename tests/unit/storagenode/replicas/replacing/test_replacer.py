@@ -80,9 +80,9 @@ async def test_the_last_check_sees_what_happened_during_the_build(cause, event, 
             receive(hosted, leader_with_an_item().log[1].payload)
             node.write_log()
         case "a feed's read":
-            hosted.unverified_copies.add(node)
+            hosted.lifecycle.unverified_copies.add(node)
     assert await replacing == (cause in swapped)
-    assert hosted.store_state == IDLE
+    assert hosted.lifecycle.store_state == IDLE
 
 
 @pytest.mark.parametrize(
