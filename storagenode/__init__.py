@@ -25,6 +25,6 @@ The folders are layers, listed here from the lowest. Each imports only those bef
 
 The modules beside the folders are the highest layer: the start, the wiring, injected faults and metrics.
 
-Start at `node.py`, which wires the parts together. A write passes through `connections/`, `serving/`, `state/`,
-`replicas/`, `log/` and `storage/`; docs/developing/architecture.md follows one step by step.
+Start at `node.py`, and then read `assembly.py`, which wires the parts together. A write passes through `connections/`,
+`serving/`, `state/`, `replicas/`, `log/` and `storage/`; docs/developing/architecture.md follows one step by step.
 """

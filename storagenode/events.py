@@ -14,24 +14,18 @@ from functools import partial
 
 from trizone.replication.effects import FIRST_EPOCH
 from trizone.replication.messages import Message
-from trizone.storagenode.control.admin_session import AdminSession
-from trizone.storagenode.control.replica_reports import ReplicaReports
+from trizone.storagenode.control.assembly import Control
 from trizone.storagenode.core.log_errors import LogCorrupt
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
-from trizone.storagenode.replicas.applier import Applier
-from trizone.storagenode.replicas.elections import ElectionTimers
+from trizone.storagenode.replicas.assembly import Replication
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.loader import EntryLoader
-from trizone.storagenode.replicas.peers import Peers
+from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.thrifty import ThriftySending
-from trizone.storagenode.snapshots.installer import Installer
-from trizone.storagenode.snapshots.slowest import SlowestReplicas
-from trizone.storagenode.splits.coordinator import SplitCoordinator
-from trizone.storagenode.splits.participants import Participants
-from trizone.storagenode.upkeep.halts import Halts
-from trizone.storagenode.upkeep.locking import Locking
-from trizone.storagenode.upkeep.repair import Repairs
+from trizone.storagenode.snapshots.snapshots import Snapshots
+from trizone.storagenode.splits.splits import Splits
+from trizone.storagenode.upkeep.upkeep import NodeUpkeep
 
 
 class NodeEvents:
@@ -39,37 +33,29 @@ class NodeEvents:
 
     def __init__(
         self,
-        peers: Peers,
-        sending: ThriftySending,
-        elections: ElectionTimers,
-        applier: Applier,
-        reports: ReplicaReports,
-        session: AdminSession,
+        parts: NodeParts,
+        replication: Replication,
+        control: Control,
         readers: ReaderLoop,
-        installer: Installer,
-        slowest: SlowestReplicas,
-        repairs: Repairs,
-        participants: Participants,
-        coordinator: SplitCoordinator,
-        locking: Locking,
-        halts: Halts,
-        loader: EntryLoader,
+        snapshots: Snapshots,
+        splits: Splits,
+        upkeep: NodeUpkeep,
     ) -> None:
-        self._peers = peers
-        self._sending = sending
-        self._elections = elections
-        self._applier = applier
-        self._reports = reports
-        self._session = session
+        self._peers = parts.peers
+        self._sending = ThriftySending(parts.peers.link, parts.settings.second_follower_delay)
+        self._elections = replication.elections
+        self._applier = replication.applier
+        self._reports = control.reports.replicas
+        self._session = control.session
         self._readers = readers
-        self._installer = installer
-        self._slowest = slowest
-        self._repairs = repairs
-        self._participants = participants
-        self._coordinator = coordinator
-        self._locking = locking
-        self._halts = halts
-        self._loader = loader
+        self._installer = snapshots.installer
+        self._slowest = snapshots.slowest
+        self._repairs = upkeep.repairs
+        self._participants = splits.participants
+        self._coordinator = splits.coordinator
+        self._locking = upkeep.locking
+        self._halts = upkeep.halts
+        self._loader = EntryLoader(parts.tasks, parts.reader)
         self.elections_won = 0
 
     def send(self, hosted: HostedReplica, message: Message) -> None:

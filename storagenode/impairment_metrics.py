@@ -23,14 +23,16 @@ def impairment_metrics(node: StorageNode) -> Iterator[Metric]:
     for reason in Impairment:
         impaired.add_metric((reason.value,), node.impairment.reason == reason)
     yield impaired
-    yield CounterMetricFamily(f"{_PREFIX}impairments", "Times the node became impaired.", node.monitor.times_impaired)
+    yield CounterMetricFamily(
+        f"{_PREFIX}impairments", "Times the node became impaired.", node.assembly.impairment.monitor.times_impaired
+    )
     yield GaugeMetricFamily(
         f"{_PREFIX}flush_age_seconds", "How long the log has been waiting for the disk.", node.flusher.busy_for()
     )
     yield GaugeMetricFamily(
         f"{_PREFIX}peer_round_trip_seconds",
         "Of a heartbeat to the nearest peer; 0 while the node sends none.",
-        node.monitor.signs.round_trip_s,
+        node.assembly.impairment.monitor.signs.round_trip_s,
     )
     yield _broken_links(node)
 
@@ -44,7 +46,7 @@ def _broken_links(node: StorageNode) -> Metric:
     places = node.topology.nodes
     links = {
         (link.source, places[link.node].name, "true" if link.is_relayed else "false")
-        for link in node.broken_links()
+        for link in node.assembly.endpoints.broken_links()
         if link.node in places
     }
     for labels in sorted(links):

@@ -69,7 +69,7 @@ class StorageNodeMetrics(Collector):
         yield from _snapshot_metrics(node)
         yield from replica_metrics(node)
         yield from table_metrics(node)
-        yield from disk_metrics(node.disk_meter.latest)
+        yield from disk_metrics(node.assembly.disk_meter.latest)
         yield from impairment_metrics(node)
         yield from paging_metrics(node)
         yield _counter("snapshots_taken", "Snapshots taken.", node.snapshots.copier.taken)
@@ -93,10 +93,12 @@ class StorageNodeMetrics(Collector):
         )
         yield _problem_counts(replicas)
         yield error_positions(node)
-        yield _counter("unforeseen_errors", "Exceptions that were logged, and kept to one replica.", node.errors.count)
+        yield _counter(
+            "unforeseen_errors", "Exceptions that were logged, and kept to one replica.", node.parts.errors.count
+        )
         yield _counter("scrub_rows_checked", "Rows that the scrub looked at.", scrub.rows_checked)
         yield _counter("scrub_log_checked_bytes", "Bytes of the log that the scrub looked at.", scrub.log_bytes_checked)
-        yield _counter("log_segments_damaged", "Segments of the log found damaged.", node.damaged_segments.count)
+        yield _counter("log_segments_damaged", "Segments of the log found damaged.", node.parts.damaged_segments.count)
         yield _counter("scrub_replicas_checked", "Walks over all rows of a replica.", scrub.replicas_checked)
         yield _counter("scrub_replicas_compared", "Replicas whose sum the leader compared.", scrub.replicas_compared)
         yield _gauge("scrub_oldest_age_seconds", "The longest time since a replica was checked.", scrub.oldest_age_s)
@@ -108,7 +110,7 @@ class StorageNodeMetrics(Collector):
         yield _counter("requests", "Requests from routers.", node.requests)
         yield _gauge("requests_waiting", "Requests and long reads that wait for their turn.", node.load.waiting)
         yield _gauge("waiting_bytes", "The bytes that they hold.", node.load.waiting_bytes)
-        cache = node.searches.cache
+        cache = node.assembly.serving.searches.cache
         yield _gauge("vector_cache_bytes", "Memory of the vectors kept for searches.", cache.size if cache else 0)
         yield _counter("requests_dropped", "Waiting requests that nobody wanted any more.", node.load.dropped)
 

@@ -85,7 +85,9 @@ def error_positions(node: StorageNode) -> Metric:
 
 def table_metrics(node: StorageNode) -> Iterable[Metric]:
     """The counters of each existing table, for the requests that this node's replicas served."""
-    live = ((table, usage) for table, usage in node.meters.usages.items() if node.topology.live_table(table))
+    live = (
+        (table, usage) for table, usage in node.parts.usage.meters.usages.items() if node.topology.live_table(table)
+    )
     usages = [(names, usage) for table, usage in live if (names := _names(node, table)) != _NOBODY]
     for name, text, value_of in _OF_A_TABLE:
         family = CounterMetricFamily(f"trizone_storagenode_table_{name}", text, labels=("table", "index"))

@@ -40,7 +40,7 @@ class PausedReplica(Protocol):
 
 async def make_room(hosted: PausedReplica, context: ReplicaContext) -> None:
     """Try each remedy in turn, until the store takes the replica's entries or they are discarded."""
-    queue, space, executor = hosted.applying, context.space, context.executor
+    queue, space, executor = hosted.applying, context.space, context.room_executor
     while queue.is_refused:
         if isinstance(queue.refusal, SpaceLent):
             await space.between_loans(queue.retry)
@@ -66,9 +66,9 @@ async def _retry_unpinned(hosted: PausedReplica, context: ReplicaContext) -> Non
         return
     try:
         if checkpoints.is_relied_on:
-            await _advance(hosted, checkpoints, context.executor)
+            await _advance(hosted, checkpoints, context.room_executor)
         elif checkpoints.pins_old_state:
-            await context.custody.revoke(hosted, context.executor)
+            await context.custody.revoke(hosted, context.room_executor)
     except StoreFull as error:
         context.space.write_failed(error)
     except StoreBroken as error:

@@ -20,7 +20,6 @@ from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from random import Random
 
 from trizone.cluster.catalog.topology import Partition, PartitionState, ReplicaPlace, Topology
 from trizone.cluster.runtime.tasks import TurnLimit
@@ -31,11 +30,10 @@ from trizone.replication.lease import NEVER
 from trizone.replication.log import LogSummary
 from trizone.replication.membership import UNKNOWN, Membership
 from trizone.replication.replica import Replica
-from trizone.replication.timing import Timing
 from trizone.storagenode.core.log_errors import LogBroken, LogCorrupt
 from trizone.storagenode.core.store_errors import DAMAGE, StoreFull, is_out_of_space, is_system_call_error
 from trizone.storagenode.log.node_log import RecoveredReplica
-from trizone.storagenode.replicas.context import ReplicaContext, ReplicaEvents
+from trizone.storagenode.replicas.context import ReplicaEvents
 from trizone.storagenode.replicas.health import WHOLE, Damage, Found, after_restart, step
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.last_copies import LastCopies
@@ -89,10 +87,7 @@ class Replicas:
     def __init__(
         self,
         parts: NodeParts,
-        context: ReplicaContext,
         events: ReplicaEvents[HostedReplica],
-        timing: Timing,
-        random: Random,
         before_drop: Callable[[], Awaitable[object]],
         restorable_bytes: int,
     ) -> None:
@@ -101,24 +96,23 @@ class Replicas:
         `recover` restores stores of `restorable_bytes` in all, and leaves the others to `upkeep.restoring`.
         """
         self._directory = parts.replicas
-        self._context = context
+        self._parts = parts
         self._events = events
-        self._cold_commits = parts.cold_commits
         self._node = parts.identity.node
         self._stores = parts.stores
         self._snapshots = parts.folder
         self._custody = parts.custody
         self._executor = parts.executor
         self._peers = parts.peers
-        self._timing = timing
-        self._random = random
+        self._timing = parts.timing
+        self._random = parts.random
         self._hosted, self._changing = parts.replicas.open, parts.replicas.changing
         self._topology = parts.topology
         self._before_drop = before_drop
         self._last_copies = LastCopies(parts, self.follow_again)
         self._opening = TurnLimit(OPENS_PER_TURN)
         self._starter = StoreStarter(parts.stores, parts.folder, parts.custody, restorable_bytes)
-        self.young = YoungStores(context.clock, context.space)
+        self.young = YoungStores(parts.clock, parts.space)
 
     # --- from disk ---
 
@@ -147,7 +141,7 @@ class Replicas:
     ) -> None:
         """Host a full replica with the first of these that is readable: its store, its snapshot, or an empty store."""
         ids = found.partition, found.replica
-        health = self._context.health_file.saved.get(found.replica, WHOLE)
+        health = self._parts.health_file.saved.get(found.replica, WHOLE)
         if after_restart(health, None).is_worse_than_checkpoint and self._custody.is_kept(ids):
             self._custody.set_aside(ids, health.reason)
         is_splitting = is_young or place is None or place.split is not None or bool(place.children)
@@ -202,7 +196,7 @@ class Replicas:
         hosted = self._hosted.get(partition.id)
         if hosted is None and partition.is_lazy():
             return  # also after laziness has ended: a saved catalog may list lazy partitions that were deleted since
-        if hosted is None and self._context.lazy_partitions and partition.began_lazy():
+        if hosted is None and self._parts.lazy_partitions and partition.began_lazy():
             hosted = self.find_or_open(partition.id)
         place = self._place(partition)
         for member in partition.replicas if place is not None or hosted is not None else ():
@@ -216,10 +210,10 @@ class Replicas:
             return
         if hosted is not None and should_drop(hosted, partition, place) and self._last_copies.may_go(hosted, partition):
             self._changing[partition.id] = hosted.replica.replica
-            self._context.tasks.essential(self._drop(hosted))
+            self._parts.tasks.essential(self._drop(hosted))
         elif hosted is None and place is not None and self._is_to_open(partition, place):
             self._changing[partition.id] = place.replica
-            self._context.tasks.essential(self._open(partition, place))
+            self._parts.tasks.essential(self._open(partition, place))
 
     def is_unused(self, partition_id: int) -> bool:
         """Return whether this node is the only founder of the partition, and has never opened its replica."""
@@ -242,7 +236,7 @@ class Replicas:
         )
         self.young.add(hosted)
         hosted.want_schema(table)
-        hosted.raft.perform(hosted.replica.elections.lead_first_epoch(FIRST_EPOCH, self._context.clock.boottime()))
+        hosted.raft.perform(hosted.replica.elections.lead_first_epoch(FIRST_EPOCH, self._parts.clock.boottime()))
         # These entries hold only the schema, and the flush that a write waits for includes them.
         hosted.raft.log_flushed(hosted.replica.last_position, FIRST_EPOCH)
         hosted.applying.flush()
@@ -252,7 +246,7 @@ class Replicas:
         """Drop the replica of a lazy partition that has left the catalog, if it was ever opened."""
         if (hosted := self._hosted.get(partition)) is not None and hosted.is_lazy and partition not in self._changing:
             self._changing[partition] = hosted.replica.replica
-            self._context.tasks.essential(self._drop(hosted))
+            self._parts.tasks.essential(self._drop(hosted))
 
     def follow_again(self, partitions: Iterable[int]) -> None:
         """As `follow`, with the newest records of these partitions."""
@@ -286,7 +280,7 @@ class Replicas:
 
     async def open_child(self, child: ChildLog) -> None:
         """Open a child of a sealed replica, without a state. Does nothing if the disk is full or it is there."""
-        partition, log = child.partition, self._context.log
+        partition, log = child.partition, self._parts.log
         if partition in self._hosted or partition in self._changing:
             return
         self._changing[partition] = child.replica
@@ -311,7 +305,7 @@ class Replicas:
     async def _flushed(self, store: Store | None) -> None:
         """Wait for the records of a new replica. If the node stops first, close its store."""
         try:
-            await self._context.flusher.flushed()
+            await self._parts.flusher.flushed()
             await self._opening.take()
         except asyncio.CancelledError:
             if store is not None:
@@ -347,15 +341,15 @@ class Replicas:
         # have led before: the table is still being created, and this node no longer waits for its peers to confirm
         # that its disk is no older copy (`admits`). `lead_first_epoch` does nothing on the other founders.
         if origin.hard_state.epoch and is_being_created(partition, topology) and self._peers.admits(hosted):
-            hosted.raft.perform(hosted.replica.elections.lead_first_epoch(FIRST_EPOCH, self._context.clock.boottime()))
+            hosted.raft.perform(hosted.replica.elections.lead_first_epoch(FIRST_EPOCH, self._parts.clock.boottime()))
         elif founds and partition.preferred_leader in (0, place.replica):
-            hosted.raft.perform(hosted.replica.elections.start_election(self._context.clock.boottime()))
+            hosted.raft.perform(hosted.replica.elections.start_election(self._parts.clock.boottime()))
         self._events.role_changed(hosted)
         self._changed(partition.id)
 
     def _log_opening(self, partition: Partition, place: ReplicaPlace, membership: Membership) -> InitialState:
         """Append a new replica's first records to the log, and return its initial state."""
-        log, hard_state = self._context.log, first_hard_state(partition, place)
+        log, hard_state = self._parts.log, first_hard_state(partition, place)
         log.open_partition(partition.id, place.replica)
         if hard_state.epoch:  # before the membership, without which a replica does not campaign
             log.append_hard_state(partition.id, hard_state)
@@ -365,9 +359,9 @@ class Replicas:
 
     def _may_begin_in_memory(self, partition: int, replica: int) -> bool:
         """Return whether the disk has space, and no trace of an earlier store. `_opened` handles the other cases."""
-        stores, context = self._stores, self._context
-        context.space.measure(log_is_short=context.flusher.short_of_space)
-        return not (context.short_of_space or stores.has_begun(partition, replica) or stores.exists(partition, replica))
+        stores, parts = self._stores, self._parts
+        parts.space.measure(log_is_short=parts.flusher.short_of_space)
+        return not (parts.short_of_space or stores.has_begun(partition, replica) or stores.exists(partition, replica))
 
     def _create_store(self, partition: int, replica: int) -> Store:
         existed = self._stores.exists(partition, replica)
@@ -387,7 +381,7 @@ class Replicas:
         except (OSError, StoreFull) as error:
             if not is_out_of_space(error):
                 raise
-            self._context.space.write_failed(error)
+            self._parts.space.write_failed(error)
             return None
         if applied := store.applied().position:
             store.close()
@@ -400,12 +394,12 @@ class Replicas:
         await self._drop_unlisted_children(hosted)
         del self._hosted[hosted.partition_id]
         hosted.drop()
-        self._context.log.drop_partition(hosted.partition_id, hosted.replica.replica)
+        self._parts.log.drop_partition(hosted.partition_id, hosted.replica.replica)
         durable = asyncio.Event()
-        self._context.flusher.after_flush(durable.set)
+        self._parts.flusher.after_flush(durable.set)
         try:
             # A full log waits for the very space that the files hold. After a crash the saved order repeats the drop.
-            while not (durable.is_set() or self._context.flusher.full):
+            while not (durable.is_set() or self._parts.flusher.full):
                 await wait_at_most(durable, RETRY_SECONDS)
         finally:  # a node that stops closes only the stores that it still lists
             hosted.store.close()
@@ -426,7 +420,7 @@ class Replicas:
         """
         self._directory.forget(hosted.partition_id)
         self._snapshots.forget(hosted.partition_id, hosted.replica.replica)
-        self._context.stale_reads.forget(hosted.store)
+        self._parts.stale_reads.forget(hosted.store)
         hosted.replica.release_parts()
 
     async def _drop_unlisted_children(self, parent: HostedReplica) -> None:
@@ -464,7 +458,7 @@ class Replicas:
     ) -> HostedReplica:
         nodes = {} if partition is None else {member.replica: member.node for member in partition.replicas}
         nodes[replica_id] = self._node
-        now = self._context.clock.boottime()
+        now = self._parts.clock.boottime()
         replica = Replica(
             replica=replica_id,
             membership=origin.membership,
@@ -483,7 +477,7 @@ class Replicas:
             nodes.setdefault(member.replica, member.node)
         table_id = 0 if partition is None else partition.table
         hosted = HostedReplica(
-            self._context, self._events, self._cold_commits, partition_id, table_id, replica, store, nodes
+            self._parts, self._events, self._parts.cold_commits, partition_id, table_id, replica, store, nodes
         )
         if partition is not None:
             hosted.learn_range(partition.keys)
@@ -494,7 +488,7 @@ class Replicas:
 
     def sync(self) -> None:
         """Make every store durable, the largest first. Blocks. Raises StoreBroken."""
-        clock = self._context.clock
+        clock = self._parts.clock
         until = clock.boottime() + STOP_CHECKPOINTS_S
         for hosted in sorted(self._hosted.values(), key=lambda each: -each.store.applied().size):
             try:

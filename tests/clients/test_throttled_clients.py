@@ -22,7 +22,7 @@ def cluster():
 
 
 def throttles(cluster):
-    usages = [usage for node in cluster._services.nodes for usage in node.meters.usages.values()]
+    usages = [usage for node in cluster._services.nodes for usage in node.parts.usage.meters.usages.values()]
     return sum(sum(usage.writes.throttled.values()) for usage in usages)
 
 

@@ -202,7 +202,7 @@ async def test_each_loop_of_a_storage_node_is_essential(tmp_path, monkeypatch):
 
     async def run_watched(node) -> None:
         if node.settings.zone == "us-east-1a":
-            node._loops = [loops.watched(str(number), loop) for number, loop in enumerate(node._loops)]
+            node.assembly.loops = [loops.watched(str(number), loop) for number, loop in enumerate(node.assembly.loops)]
         await run(node)
 
     monkeypatch.setattr(services.StorageNode, "run", run_watched)

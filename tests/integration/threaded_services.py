@@ -59,7 +59,7 @@ class ThreadedServices(ExitStack):
                 if hosted.replica.epoch > epochs.setdefault(hosted.partition_id, hosted.replica.epoch):
                     elected.add(hosted.partition_id)
                 else:
-                    node.hand_overs.to_any(hosted)
+                    node.parts.hand_overs.to_any(hosted)
             return elected == {hosted.partition_id for _, hosted in replicas}
 
         self.run(eventually_async(all_elected))

@@ -144,7 +144,9 @@ def test_shards_expire_after_their_records_and_with_their_stream(cluster):
     shards, early = roll(cluster, arn), iterators(streams, arn)[0]
 
     async def age(node, retention):
-        loop = ReaderLoop(node.clock, list, node.calls, node.report_soon, node.load.level.shares[NodeJob.OWN_JOBS])
+        loop = ReaderLoop(
+            node.clock, list, node.assembly.calls, node.assembly.report_soon, node.load.level.shares[NodeJob.OWN_JOBS]
+        )
         loop.register("stream", Consumer(partial(StreamTrimming, clock=node.clock), retention=retention))
         for hosted in node.hosted_all():
             loop.expire(hosted)

@@ -19,7 +19,7 @@ def hand_over(services: Services) -> int:
     led = [[hosted for hosted in node.hosted_all() if hosted.replica.role == "leader"] for node in services.nodes]
     node, most = max(zip(services.nodes, led, strict=True), key=lambda pair: len(pair[1]))
     for hosted in most:
-        node.hand_overs.to_any(hosted)
+        node.parts.hand_overs.to_any(hosted)
     return len(most)
 
 

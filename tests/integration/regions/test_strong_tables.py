@@ -328,7 +328,9 @@ def linked(tmp_path):
 def test_a_write_consumes_its_units_once_in_each_replica(linked, mode):
     def consumed(region):
         usages = [
-            (node.topology, each) for node in linked.clusters[region].nodes for each in node.meters.usages.items()
+            (node.topology, each)
+            for node in linked.clusters[region].nodes
+            for each in node.parts.usage.meters.usages.items()
         ]
         return sum(usage.writes.consumed for topology, (id_, usage) in usages if topology.table(id_).name == table)
 

@@ -72,12 +72,12 @@ def test_a_loaded_table_opens_only_once_its_index_is_complete_and_verified(kind)
     async def story(ward):
         with stalled_indexes_of_the_copy(), patch("trizone.router.jobs.new_table.INDEX_LAG_BYTES", 1 << 20):
             await start_indexed_copy(ward, kind)
-            before = sum(node.load_checks.verified for node in nodes(ward))
+            before = sum(node.assembly.load_checks.verified for node in nodes(ward))
             await asyncio.sleep(4)
             assert (await call(ward, "DescribeTable", {"TableName": "copy"}))["Table"]["TableStatus"] == "CREATING"
         await await_jobs(ward)
         assert not any(wrong_indexes(ward.cluster))
-        assert sum(node.load_checks.verified for node in nodes(ward)) - before == 6
+        assert sum(node.assembly.load_checks.verified for node in nodes(ward)) - before == 6
 
     run(story, partitions=1)
 

@@ -68,7 +68,7 @@ def test_a_store_that_loses_a_loaded_row_is_noticed_before_it_serves(kind):
 
     async def story(ward):
         copy = await load(ward, kind)
-        assert (len(harmed), sum(node.load_checks.verified for node in nodes(ward))) == (1, 2)
+        assert (len(harmed), sum(node.assembly.load_checks.verified for node in nodes(ward))) == (1, 2)
         assert [(await call(ward, "Scan", copy))["Count"] for _ in range(6)] == [COUNT] * 6
         await ward.settle()
         assert not any(wrong_indexes(ward.cluster))
@@ -83,7 +83,7 @@ def test_a_load_finishes_with_a_zone_down(kind):
         await ward.cluster.nodes[1].crash(power_lost=True)
         await asyncio.sleep(3)
         assert (await call(ward, "Scan", await load(ward, kind)))["Count"] == COUNT
-        assert sum(node.load_checks.verified for node in nodes(ward)) == 2
+        assert sum(node.assembly.load_checks.verified for node in nodes(ward)) == 2
 
     with small_blocks():
         run(story, partitions=1)

@@ -92,7 +92,7 @@ async def test_leadership_is_checked_after_the_wait(world, coldness, leader):
     with coldness.of(leader.disk).of(inf):
         get = send(world, "GetItem", Key=KEY, ConsistentRead=True)
         assert await until(lambda: leader.node.load.waiting, 1)
-        await leader.node.elections.hand_over_all()
+        await leader.node.assembly.replication.elections.hand_over_all()
         assert await until(lambda: any(replica(each).serving for each in others(world, leader)), 1)
         assert not (await send(world, "PutItem", Item=KEY)).error
     assert (await get).body["Item"] == KEY
@@ -131,7 +131,7 @@ async def test_followers_that_wait_for_pages_hold_few_entries_and_follow_other_t
 
 
 def is_behind(member):
-    return replica(member).applying.held and member.node.cold_commits.is_behind(replica(member))
+    return replica(member).applying.held and member.node.parts.cold_commits.is_behind(replica(member))
 
 
 @cold_story
@@ -146,7 +146,7 @@ async def test_a_job_fetches_its_pages_although_hot_keys_have_cleared_the_store(
 @cold_story
 async def test_the_status_names_the_node_that_is_short_of_memory(world, coldness, leader):
     def findings():
-        reports = [leader.node.reports.report()]
+        reports = [leader.node.assembly.control.reports.report()]
         return [" ".join(each[1:]) for each in describe_impairments((), {}, (), shortages(reports))]
 
     async def read(number):
@@ -160,7 +160,7 @@ async def test_the_status_names_the_node_that_is_short_of_memory(world, coldness
     assert finding.startswith(f"{leader.name} is short of memory: requests wait")
     assert "IOPS" in finding
     assert await until(lambda: not findings(), 3 * WINDOW_S, step=0.5)
-    assert not leader.node.monitor.times_impaired
+    assert not leader.node.assembly.impairment.monitor.times_impaired
 
 
 @cold_story

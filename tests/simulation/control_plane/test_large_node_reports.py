@@ -21,15 +21,17 @@ def test_a_new_role_is_reported_at_once_and_new_items_with_the_next_scan():
     async def story(made):
         await made.start()
         node = made.cluster.nodes[0].node
-        node.report_soon()
-        before = {each.partition for each in node.reports.report().replicas if each.serving}
+        node.assembly.report_soon()
+        before = {each.partition for each in node.assembly.control.reports.report().replicas if each.serving}
         leader = node.hosted(min(before))
         leader.raft.perform(leader.replica.elections.step_down(node.clock.boottime()))
         with patch.object(replica_reports, "replica_state", wraps=replica_reports.replica_state) as looked:
-            after = {each.partition for each in node.reports.report().replicas if each.serving}
+            after = {each.partition for each in node.assembly.control.reports.report().replicas if each.serving}
         assert (before - after, looked.call_count) == ({leader.partition_id}, 1)
         await made.write(12)
-        assert await until(lambda: sum(each.items for each in node.reports.report().replicas) == 12, 1.5)
+        assert await until(
+            lambda: sum(each.items for each in node.assembly.control.reports.report().replicas) == 12, 1.5
+        )
 
     with patch.object(replica_reports, "SCAN_ALWAYS_MAX", 0):
         run(1, story, partitions=6, in_memory=True)

@@ -40,7 +40,7 @@ def test_a_leader_keeps_serving_when_its_preferred_successor_falls_silent(seed, 
         await world.settle()
         await asyncio.sleep(1)  # it answers beats, but the next regular scan is not due
         node = world.node(leader(world))
-        assert node.node.elections._preferred_successor(hosted, node.clock.boottime())
+        assert node.node.assembly.replication.elections._preferred_successor(hosted, node.clock.boottime())
         assert hosted.serving
         await silence(world, preferred)
         assert not await until(lambda: not hosted.serving, 3)

@@ -279,7 +279,7 @@ async def encryption(scene: Scene) -> None:
     await scene.cluster.auto_admin.crash()
     scene.cluster.auto_admin.start()
     await scene.on_each(scene.restart)
-    await scene.wait_for_all(lambda each: each.node.encrypting.rewritten, 60.0)
+    await scene.wait_for_all(lambda each: each.node.assembly.encrypting.rewritten, 60.0)
     await scene.wait(lambda: claims_encryption(scene.cluster), 60.0)
     await scene.wait_for_all(scene.has_one_copy)
 

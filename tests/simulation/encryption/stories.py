@@ -68,7 +68,7 @@ def take_keys(made, name, hosted):
     """The node loses a table's keys, and cannot get them again."""
 
     def forget():
-        made.node(name).node.keys.ring.forget(hosted.store.keys.record.keys)
+        made.node(name).node.parts.keys.ring.forget(hosted.store.keys.record.keys)
         hosted.store.keys.refresh()
         hosted.lifecycle.lock_if_keyless()
 
@@ -131,7 +131,7 @@ async def disabled_while_running(made):
     await asyncio.sleep(5.0)
     assert (await get(made, "item")).error == "ValidationException"
     for name, hosted in replicas.items():
-        assert made.node(name).node.keys.ring.cipher(hosted.store.keys.record.keys) is None
+        assert made.node(name).node.parts.keys.ring.cipher(hosted.store.keys.record.keys) is None
     assert await made.put(1)
     made.cluster.keys.disabled.clear()
     await made.settle()
@@ -153,7 +153,9 @@ async def unreachable(made):
         leader = next((name for name, hosted in secret_replicas(made).items() if hosted.serving), None)
         assert leader is not None
         hosted, member = secret_replicas(made)[leader], made.node(leader)
-        member.process.call(member.node.hand_overs.to, hosted, secret_replicas(made)[keyless.name].replica.replica)
+        member.process.call(
+            member.node.parts.hand_overs.to, hosted, secret_replicas(made)[keyless.name].replica.replica
+        )
         assert await until(lambda: secret_replicas(made)[keyless.name].replica.role == "leader", 10)
         cluster.server_errors.clear()
         assert await get(made, "item") is not None

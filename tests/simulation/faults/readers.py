@@ -12,9 +12,9 @@ DELAY_SECONDS_MAX: Final = 0.6
 async def late_index_rows(storm) -> None:
     """A node's requests to global indexes leave late, each after its own delay."""
     node = storm.node().node
-    if node is None or "submit" in vars(node.calls):
+    if node is None or "submit" in vars(node.assembly.calls):
         return
-    submit = node.calls.submit
+    submit = node.assembly.calls.submit
 
     def late(call, done):
         if isinstance(call.operation, storage_pb2.IndexWrite) and not storm.over:
@@ -22,7 +22,7 @@ async def late_index_rows(storm) -> None:
         else:
             submit(call, done)
 
-    with patch.object(node.calls, "submit", late):
+    with patch.object(node.assembly.calls, "submit", late):
         await storm.last(1.0, 4.0)
 
 

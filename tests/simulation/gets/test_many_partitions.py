@@ -157,7 +157,7 @@ def test_a_cold_partition_delays_no_other_and_its_keys_then_wait_in_groups_of_th
                 assert await until(lambda: sum(each.done() for each in answers) == wave * is_cold.count(False), 0.1)  # noqa: B023
             assert [not each.done() for each in answers] == 2 * is_cold
             if loses_lease:
-                await node.node.elections.hand_over_all()
+                await node.node.assembly.replication.elections.hand_over_all()
         assert [orjson.loads((await each)[0].body)["Item"] for each in answers] == 2 * ITEMS
         assert shop.router.gets.answered == 2 * is_cold.count(False) + (0 if loses_lease else sum(is_cold))
 

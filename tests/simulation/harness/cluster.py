@@ -325,7 +325,7 @@ class NodeMember(Member):
         node = self.node
         if node is not None and self.process is not None and hasattr(node, "replicas"):
             for hosted in node.hosted_all():
-                self.process.call(node.hand_overs.to_any, hosted)
+                self.process.call(node.parts.hand_overs.to_any, hosted)
 
     def _dying(self) -> None:
         if not self.disk_fails:
@@ -342,14 +342,14 @@ class NodeMember(Member):
             self._cluster.totals["elections"] += node.elections_won
             self._cluster.totals["snapshots"] += node.snapshots.copier.taken
             self._cluster.totals["snapshots installed"] += node.snapshots.installer.installed
-        if node is not None and hasattr(node, "encrypting") and node.encrypting.rewritten:
-            self._cluster.totals["stores encrypted"] += node.encrypting.rewritten
+        if node is not None and hasattr(node, "assembly") and node.assembly.encrypting.rewritten:
+            self._cluster.totals["stores encrypted"] += node.assembly.encrypting.rewritten
         closed, self.closed_cleanly = self.closed_cleanly, False
-        if node is not None and hasattr(node, "log") and not closed:
-            if hasattr(node, "replicas"):
+        if node is not None and not closed:
+            if hasattr(node, "parts"):
                 node.abandon()
             else:
-                node.log.close()
+                node._opened.close()
         self.open_files.close()
         if self.durability is not None:
             self.durability.check_pages()

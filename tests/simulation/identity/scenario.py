@@ -110,7 +110,7 @@ class IdentityScenario(ItemScenario):
             await storm.last(0.0, 0.5)
             clone.start()
             await storm.last(2.0, 4.0)
-        has_taken_over = clone.up and clone.node.address and clone.node.attester.roll_call.answered
+        has_taken_over = clone.up and clone.node.address and clone.node.parts.attester.roll_call.answered
         await clone.crash()
         cluster.totals["clones accepted" if has_taken_over else "clones refused"] += 1
         if has_taken_over:

@@ -43,9 +43,9 @@ class Waiter:
     async def wait(self, wait_ms=10_000, count=1):
         """Returns the task of a wait that the leader holds."""
         head, leader = (await self.read(HORIZON, 100)).next, self.leader.node
-        before = len(leader.stream_waits)
+        before = len(leader.assembly.serving.stream_waits)
         tasks = [asyncio.create_task(self.read(head, 0, wait_ms)) for _ in range(count)]
-        assert await until(lambda: len(leader.stream_waits) == before + count, 1, 0.001)
+        assert await until(lambda: len(leader.assembly.serving.stream_waits) == before + count, 1, 0.001)
         return tasks[0] if count == 1 else asyncio.gather(*tasks)
 
 
@@ -105,7 +105,7 @@ def test_a_wait_is_released(event):
                 cluster.network.cut(leader.name, node.name)
         else:
             waiter.router.router.triggers.context.executor.abandon()
-        assert await until(lambda: not len(leader.node.stream_waits), 3)
+        assert await until(lambda: not len(leader.node.assembly.serving.stream_waits), 3)
         if event in ("hand over", "isolate"):
             await asyncio.sleep(3)
             await table.write([0])

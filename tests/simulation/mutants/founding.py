@@ -137,7 +137,7 @@ def _recovered_replicas_lead(epoch_of):
             follow(self, partition, topology)
             for hosted in self._directory:
                 hosted.raft.perform(
-                    hosted.replica.elections.lead_first_epoch(epoch_of(hosted), self._context.clock.boottime())
+                    hosted.replica.elections.lead_first_epoch(epoch_of(hosted), self._parts.clock.boottime())
                 )
 
         return changed

@@ -112,7 +112,7 @@ class Scene:
         self.third, self.x, self.y = members
         await self.cluster.auto_admin.crash()  # or it would replace the third node
         for member in members:  # the scene decides who leads, and who takes a snapshot
-            member.node.hand_overs.preferred = lambda _: 0
+            member.node.parts.hand_overs.preferred = lambda _: 0
             member.node.snapshots.keeper._next_due = lambda: None
             member.node.snapshots.keeper._paying = list
             member.node.snapshots.copier.bases._advance = lambda *_: False
@@ -181,7 +181,9 @@ class Scene:
         )
         current = next(each for each in members if self.hosted(each).serving)
         if current is not member:
-            current.process.call(current.node.hand_overs.to, self.hosted(current), self.hosted(member).replica.replica)
+            current.process.call(
+                current.node.parts.hand_overs.to, self.hosted(current), self.hosted(member).replica.replica
+            )
             assert await until(lambda: self.hosted(member).serving, step=0.05), describe(self.cluster)
 
     async def _diverge(self, entries):
@@ -281,7 +283,7 @@ class Scene:
         await asyncio.gather(*(self._check_read(*each) for each in list(self.world.acknowledged.items())[:2]))
         self.check_commits()
         assert not self.serves()
-        (report,) = self.x.node.reports.replicas.reports(frozenset([self.partition]))
+        (report,) = self.x.node.assembly.control.reports.replicas.reports(frozenset([self.partition]))
         assert report.trouble
         assert report.locked or any(cause in report.trouble_detail for cause in ("has no store", "damaged")), report
         assert any(cause in each.getMessage() for each in errors for cause in ("has lost its state", "damaged"))

@@ -48,7 +48,7 @@ async def nothing_else_happens(_regions, _region):
 async def the_leader_moves(regions, region):
     node, hosted = leader_in(regions, region)
     (successor,) = next(each for each in regions.clusters[region].nodes if each is not node).hosted_of(TABLE)
-    node.process.call(node.node.hand_overs.to, hosted, successor.replica.replica)
+    node.process.call(node.node.parts.hand_overs.to, hosted, successor.replica.replica)
     assert await until(lambda: successor.serving, 5)
 
 

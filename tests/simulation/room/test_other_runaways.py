@@ -130,7 +130,7 @@ def test_a_table_that_throttles_clients_answers_their_retries_and_lets_jobs_wait
             assert counter["Item"]["n"] == {"N": str(number)}
 
             table = site.topology.table_named(RUNAWAY)
-            job = SimpleNamespace(random=SystemRandom(), executor=site.a.node.calls, table=lambda _: table)
+            job = SimpleNamespace(random=SystemRandom(), executor=site.a.node.assembly.calls, table=lambda _: table)
             with pytest.raises(DiskFullError, match="Table events fills"):
                 await write_all(job, table, [BulkWrite(key=b"\x10" * 21, item=orjson.dumps(key("new")), size=5)])
 

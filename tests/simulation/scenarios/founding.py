@@ -88,7 +88,7 @@ async def lose_power_when_leading(world: SnapshotCluster, name: str, begin: Awai
     member, role_changed, leads = world.node(name), NodeEvents.role_changed, asyncio.Event()
 
     def changed(events, hosted) -> None:
-        if hosted.replica.role == "leader" and not hosted.raft.led_epoch and events is member.node._events:
+        if hosted.replica.role == "leader" and not hosted.raft.led_epoch and events is member.node.assembly.events:
             member.executors[0].stall()
             leads.set()
         role_changed(events, hosted)

@@ -19,7 +19,7 @@ async def add_one(ward, client):
 
 
 def relayed_streams(ward):
-    return sum(len(member.node._endpoints.relay.streams) for member in ward.cluster.nodes if member.node)
+    return sum(len(member.node.assembly.endpoints.relay.streams) for member in ward.cluster.nodes if member.node)
 
 
 @pytest.mark.rotating_repeats

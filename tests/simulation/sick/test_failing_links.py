@@ -45,7 +45,7 @@ def between(*nodes):
 
 
 def times_impaired(ward):
-    return sum(each.node.monitor.times_impaired for each in ward.cluster.nodes if each.node)
+    return sum(each.node.assembly.impairment.monitor.times_impaired for each in ward.cluster.nodes if each.node)
 
 
 @pytest.mark.parametrize("large_bytes", tiered([40_000], slow=[3_000, 390_000]))
@@ -175,7 +175,7 @@ def test_no_leader_is_handed_over_a_narrow_link():
         first, second, _ = ward.cluster.nodes
         hosted = next(each for each in second.hosted_of("large") if each.serving)  # it is the preferred leader
         to = first.node.replicas.get(hosted.partition_id)
-        second.process.call(second.node.hand_overs.to, hosted, to.replica.replica)
+        second.process.call(second.node.parts.hand_overs.to, hosted, to.replica.replica)
         assert await until(lambda: to.serving, 1)
         elections = ward.elections()
         with added(ward.cluster.network.weather.small_only, between(first, second)):

@@ -26,7 +26,7 @@ KEYS = 30
 @contextmanager
 def deaf_to_requests(member):
     """Have a node drop its routers' requests, although it answers everything else."""
-    with patch.object(member.node._endpoints, "_take_requests", lambda *_: None):
+    with patch.object(member.node.assembly.endpoints, "_take_requests", lambda *_: None):
         reconnect(member)
         yield
     reconnect(member)

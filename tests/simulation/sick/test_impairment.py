@@ -73,7 +73,7 @@ def test_equally_slow_disks_move_nothing(seconds, zones):
                 await faults.enter_async_context(slow_disk(seconds, ward.cluster, node))
             await ward.write_for(30)
             assert {"node-b", "node-c"} <= (await ward.status()).slow_nodes.keys()
-        assert not any(node.node.monitor.times_impaired for node in ward.cluster.nodes)
+        assert not any(node.node.assembly.impairment.monitor.times_impaired for node in ward.cluster.nodes)
         assert ward.elections() == elections
 
     run(story, zones=zones)
@@ -120,7 +120,7 @@ def test_a_node_that_is_sick_every_other_minute_causes_ever_fewer_hand_overs():
             by_round.append(ward.elections() - before)
         assert by_round[0] > 0
         assert by_round[-1] == 0
-        assert sick.node.monitor.times_impaired == 4
+        assert sick.node.assembly.impairment.monitor.times_impaired == 4
 
     run(story)
 
@@ -220,7 +220,7 @@ def test_a_suspended_node_is_not_impaired_when_it_wakes():
             await asyncio.sleep(15)
             node.process.resume()
             await writing
-        assert node.node.monitor.times_impaired == 0
+        assert node.node.assembly.impairment.monitor.times_impaired == 0
 
     run(story)
 

@@ -32,7 +32,7 @@ def samples(monkeypatch):
 
 async def measured(world, table):
     await asyncio.sleep(3 * FRESH_S)
-    meter = world.node("node-a").node.disk_meter
+    meter = world.node("node-a").node.assembly.disk_meter
     await meter.refresh(5)
     return meter.latest.tables[table]
 

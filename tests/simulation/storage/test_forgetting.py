@@ -113,7 +113,7 @@ def test_an_endless_wait_ends_for_a_replaced_node_whose_record_has_changed_since
             await world.cluster.auto_admin.service._control.change(partial(with_draining, node=old, draining=draining))
         waiting.start()
         assert await until(lambda: waiting.hosted_all(), 5)
-        roll_call = waiting.node.attester.roll_call
+        roll_call = waiting.node.parts.attester.roll_call
         assert await until(lambda: old in roll_call.answered, 10)
         await asyncio.sleep(20)
         assert await world.put(40)

@@ -419,7 +419,7 @@ def test_a_dropped_table_ends_the_transfer_on_both_nodes():
 def test_an_encrypted_file_goes_only_to_a_peer_that_can_verify_its_rows(keyless, offers):
     def take_keys(world, name):
         def forget():
-            world.node(name).node.keys.ring.forget(hosted.store.keys.record.keys)
+            world.node(name).node.parts.keys.ring.forget(hosted.store.keys.record.keys)
             hosted.store.keys.refresh()
             hosted.lifecycle.lock_if_keyless()
 

@@ -90,7 +90,7 @@ def damage_at_first_read(hosted):
 
 async def lead_on(world, name):
     member, hosted = world.node(leader(world)), replica(world, leader(world))
-    member.process.call(member.node.hand_overs.to, hosted, replica(world, name).replica.replica)
+    member.process.call(member.node.parts.hand_overs.to, hosted, replica(world, name).replica.replica)
     assert await until(lambda: replica(world, name).serving, 5)
 
 

@@ -266,7 +266,7 @@ def test_neither_the_report_nor_the_log_shows_an_encrypted_item():
         with logged_errors() as records:
             await halt_all(bed)
         log = "".join(map(logging.Formatter().format, records))
-        for text in (log, str(bed.cluster.nodes[0].node.reports.report())):
+        for text in (log, str(bed.cluster.nodes[0].node.assembly.control.reports.report())):
             assert "PlantedError" in text
             assert POISON not in text
         bed.mend()

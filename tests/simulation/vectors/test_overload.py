@@ -42,7 +42,7 @@ async def searched(partitions, count, pause_s, score_seconds):
     cluster, answers = SimulatedCluster(1, None, shape=Shape(partitions=partitions)), Counter()
     await started(cluster)
     await make_table(SimulatedClient(cluster, "operator"), TABLE)
-    nodes, thread = [member.node.searches for member in cluster.nodes], SlowThread(score_seconds)
+    nodes, thread = [member.node.assembly.serving.searches for member in cluster.nodes], SlowThread(score_seconds)
     for each in nodes:
         await each.load()
         each._executor = thread

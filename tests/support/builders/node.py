@@ -29,10 +29,7 @@ from trizone.replication.messages import Append, AppendReply, Entry, VoteReply
 from trizone.storagenode.core import identity
 from trizone.storagenode.node import Seams, StorageNode
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.orders import InitialState, founders
-from trizone.storagenode.storage.custody import Custody
-from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.storage.store import Store
 
 NODES = (1, 2, 3)
@@ -61,8 +58,6 @@ class SilentTransport(MemoryTransport):
 class LoneNode(StorageNode):
     """A node that has wired all its parts, but runs none of its loops. The test calls the part that it examines."""
 
-    parts: NodeParts
-
     def __init__(
         self, node: int = 1, *, clock: Clock | None = None, transport: Transport | None = None, **settings: Any
     ) -> None:
@@ -88,10 +83,6 @@ class LoneNode(StorageNode):
         for other in self._others:
             self.peers.know(NodePlace(other, f"n{other}", "r", f"z{other}", f"n{other}:1"))
             self.peers.meet(other)
-
-    def _build_replication(self, folder: SnapshotFolder, custody: Custody) -> NodeParts:
-        self.parts = super()._build_replication(folder, custody)
-        return self.parts
 
     def leader(
         self, partition_id: int = PARTITION, table: Table = TABLE, store: Store | None = None, *, log_only_node: int = 0
@@ -180,7 +171,7 @@ class LoneNode(StorageNode):
 
     def accept_router(self, stream: Stream) -> None:
         """Serve a router's stream of requests in the background."""
-        self.tasks.essential(self._endpoints.serve_requests(stream))
+        self.tasks.essential(self.assembly.endpoints.serve_requests(stream))
 
     async def run_for(self, virtual_s: float) -> None:
         """Let the node's tasks run on a virtual loop, and raise the error that would have stopped the node."""

@@ -79,8 +79,8 @@ def _advance(partition: Partition, nodes: Sequence[StorageNode]) -> bool:
             continue
         hosted.applying.flush()
         if hosted.replica.role == "leader":
-            node.memberships.look(hosted)
-            node.elections.beat_soon()
+            node.assembly.replication.memberships.look(hosted)
+            node.assembly.replication.elections.beat_soon()
             is_led |= hosted.holds_lease()
         membership = hosted.replica.committed_membership
         # `old_voters` is empty once Raft's joint consensus has ended.

@@ -354,7 +354,7 @@ class Services:
         self._tasks.restarting("storage_node", partial(self._restart_if_it_fails, settings.name, running))
         stack.push_async_callback(_kill, node, running, self._network.server(node.address), seams)
         stack.push_async_callback(faults.stop)
-        await faults.start(node.time_keeper, NodeFaults(node, sync_delay).apply)
+        await faults.start(node.assembly.control.time_keeper, NodeFaults(node, sync_delay).apply)
         return node
 
     async def _start_router(self, stack: AsyncExitStack, overrides: Mapping[str, Any]) -> Router:

@@ -45,14 +45,14 @@ async def test_a_session_begins_with_everything_and_goes_on_with_news_alone() ->
             sessions[-1].append(said(node_pb2.Report.FromString(message)))
             if len(sessions[-1]) == 3 and len(sessions) == 1:
                 receive(node.hosted(1), encode_schema(encode_table(TABLE)))
-                node.report_soon()
+                node.assembly.report_soon()
             if len(sessions[-1]) == 6 and len(sessions) == 1:
                 node.drop(node.hosted(2))
         if len(sessions) == 2:
             enough.set()
 
     server = await MemoryTransport(network).serve("admin:1", Handlers(streams={METHOD: serve}))
-    session = asyncio.create_task(node.session.run(lambda _: None))
+    session = asyncio.create_task(node.assembly.control.session.run(lambda _: None))
     await enough.wait()
     session.cancel()
     await server.stop()
@@ -81,15 +81,15 @@ async def test_a_report_that_fails_ends_its_session_and_the_next_tells_all(caplo
     async def serve(stream: Stream) -> None:
         sessions.append([])
         if len(sessions) == 2:
-            vars(node.reports).pop("sign_of_life")
+            vars(node.assembly.control.reports).pop("sign_of_life")
         while (message := await stream.receive()) is not None:
             sessions[-1].append(said(node_pb2.Report.FromString(message)))
             if len(sessions) == 2:
                 enough.set()
 
-    vars(node.reports)["sign_of_life"] = fail
+    vars(node.assembly.control.reports)["sign_of_life"] = fail
     server = await MemoryTransport(network).serve("admin:1", Handlers(streams={METHOD: serve}))
-    session = asyncio.create_task(node.session.run(lambda _: None))
+    session = asyncio.create_task(node.assembly.control.session.run(lambda _: None))
     await asyncio.wait_for(enough.wait(), 10)
     session.cancel()
     await server.stop()
@@ -102,6 +102,6 @@ async def test_a_report_that_fails_ends_its_session_and_the_next_tells_all(caplo
 async def test_a_disk_that_fills_is_news_and_a_few_bytes_are_none(less: int, is_news: bool) -> None:
     node = LoneNode()
     node.space.free = 9 * DISK_STEP + 5
-    told = node.reports.state()
+    told = node.assembly.control.reports.state()
     node.space.free -= less
-    assert (node.reports.state() != told) is is_news
+    assert (node.assembly.control.reports.state() != told) is is_news

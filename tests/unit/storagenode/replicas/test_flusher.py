@@ -69,7 +69,7 @@ async def settle() -> None:
 
 async def test_records_that_arrive_during_a_flush_form_the_next_one() -> None:
     log, executor, listener = opened_log(), HeldExecutor(), Listener()
-    flusher = Flusher(log, executor, SystemClock(), attester=LoneNode().attester)
+    flusher = Flusher(log, executor, SystemClock(), attester=LoneNode().parts.attester)
     running = asyncio.ensure_future(flusher.run())
     log.append_entries(1, (Entry(1, 1, b"a"),))
     flusher.appended(listener, 1, 1)
@@ -90,7 +90,7 @@ async def test_records_that_arrive_during_a_flush_form_the_next_one() -> None:
 
 async def test_callbacks_wait_for_everything_appended_before_them() -> None:
     log, executor = opened_log(), HeldExecutor()
-    flusher = Flusher(log, executor, SystemClock(), attester=LoneNode().attester)
+    flusher = Flusher(log, executor, SystemClock(), attester=LoneNode().parts.attester)
     running = asyncio.ensure_future(flusher.run())
     said: list[str] = []
     log.append_hard_state(1, HardState(1, 11))
@@ -112,7 +112,7 @@ async def test_callbacks_wait_for_everything_appended_before_them() -> None:
 
 async def test_more_than_a_batch_holds_is_flushed_before_anything_is_said() -> None:
     log, executor, listener = opened_log(), HeldExecutor(), Listener()
-    flusher = Flusher(log, executor, SystemClock(), attester=LoneNode().attester)
+    flusher = Flusher(log, executor, SystemClock(), attester=LoneNode().parts.attester)
     for position in range(1, 9):
         log.append_entries(1, (Entry(1, position, bytes(100_000)),))
     flusher.appended(listener, 8, 1)
@@ -145,7 +145,7 @@ async def test_a_full_disk_is_waited_for_and_nothing_is_said_meanwhile() -> None
 
     executor, listener = HeldExecutor(), Listener()
     executor.let = asyncio.Semaphore(100)
-    flusher = Flusher(log, executor, SystemClock(), sleep, attester=LoneNode().attester)
+    flusher = Flusher(log, executor, SystemClock(), sleep, attester=LoneNode().parts.attester)
     disk.fault = lambda operation, _path: OSError(errno.ENOSPC, "full") if operation == "write" else None
     log.append_entries(1, (Entry(1, 1, b"a"),))
     flusher.appended(listener, 1, 1)
@@ -162,7 +162,7 @@ async def test_a_full_disk_is_waited_for_and_nothing_is_said_meanwhile() -> None
 
 async def test_a_stop_lets_the_flush_under_way_end() -> None:
     log, executor, listener = opened_log(), HeldExecutor(), Listener()
-    flusher = Flusher(log, executor, SystemClock(), attester=LoneNode().attester)
+    flusher = Flusher(log, executor, SystemClock(), attester=LoneNode().parts.attester)
     running = asyncio.ensure_future(flusher.run())
     log.append_entries(1, (Entry(1, 1, b"a"),))
     flusher.appended(listener, 1, 1)
@@ -184,7 +184,7 @@ async def test_a_stop_lets_the_flush_under_way_end() -> None:
 
 async def test_a_log_that_takes_new_segments_on_a_roomy_disk_never_refuses() -> None:
     log, executor, listener = opened_log(), HeldExecutor(), Listener()
-    flusher = Flusher(log, executor, SystemClock(), attester=LoneNode().attester)
+    flusher = Flusher(log, executor, SystemClock(), attester=LoneNode().parts.attester)
     running = asyncio.ensure_future(flusher.run())
     first = log.current_segment
     position = 0
@@ -206,7 +206,7 @@ def test_the_reserve_is_made_whole_as_soon_as_there_is_room_though_nothing_is_wr
     async def story() -> None:
         disk = SimulatedDisk(capacity=SEGMENT * 3 // 2)
         log, _ = NodeLog.open(disk, "log", machine_crashed=False, segment_bytes=SEGMENT)
-        flusher = Flusher(log, AtOnce(), SimulatedClock(), attester=LoneNode().attester)
+        flusher = Flusher(log, AtOnce(), SimulatedClock(), attester=LoneNode().parts.attester)
         running = asyncio.ensure_future(flusher.run())
         await asyncio.sleep(3 * DISK_FULL_RETRY_INTERVAL_S)
         assert flusher.short_of_space

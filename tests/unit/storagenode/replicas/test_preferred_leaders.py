@@ -48,7 +48,7 @@ class Host:
         staying = [hosted for hosted in self.replicas if not hosted.replica.handing_over]
         with patch.object(Elections, "check_quorum", autospec=True, side_effect=Elections.check_quorum) as check:
             for _ in range(BEATS_PER_SCAN):
-                self.node.elections._check_leaders()
+                self.node.assembly.replication.elections._check_leaders()
                 if handed := [hosted for hosted in staying if hosted.replica.handing_over]:
                     break
         self.looks += check.call_count

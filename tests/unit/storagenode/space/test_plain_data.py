@@ -17,12 +17,12 @@ MARKER = f"{DATA}/{FILE_NAME}"
 async def test_the_marker_is_durably_gone_before_a_plain_entry_is_logged():
     node = LoneNode()
     hosted = node.follower()
-    node.plain.is_watched = True
-    await node.plain.record_gone(InlineExecutor())
+    node.parts.plain.is_watched = True
+    await node.parts.plain.record_gone(InlineExecutor())
     calls = []
     node.disk.fault = lambda operation, path: calls.append((operation, path, node.disk.exists(MARKER)))
     receive(hosted, *[entry.payload for entry in leader_with_an_item().log[1:]])
-    assert (calls, node.plain.is_gone) == ([], False)
+    assert (calls, node.parts.plain.is_gone) == ([], False)
     await asyncio.gather(node.flusher.run(), node.flusher.stop())
     assert calls[0] == ("sync", DATA, False)
     assert not node.log.pending()

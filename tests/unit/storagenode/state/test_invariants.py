@@ -56,7 +56,9 @@ async def test_a_wrong_seal_is_not_proposed(change, text):
     node = LoneNode()
     hosted = node.leader()
     with pytest.raises(AssertionError, match=text):
-        await Sealing(node.replicas, node.clock, node.elections.beat_soon).seal(hosted, replace(SEAL, **change))
+        await Sealing(node.replicas, node.clock, node.assembly.replication.elections.beat_soon).seal(
+            hosted, replace(SEAL, **change)
+        )
     assert (hosted.proposals.next_position, hosted.replica.epoch) == (SEAL.position, SEAL.epoch)
 
 

@@ -105,7 +105,7 @@ async def test_a_replica_goes_on_once_the_disk_reads_its_log_again(failing_s, as
         raise OSError(errno.EIO, "the disk fails")
 
     node.disk.fault = fail
-    node.tasks.essential(node.applier.run())
+    node.tasks.essential(node.assembly.replication.applier.run())
     node.upkeep.repairs.log_damaged(hosted, LogUnreadable(1, 0, "the disk fails"))
     await node.run_for(failing_s)
     assert hosted.replica.lacks_state
