@@ -84,7 +84,7 @@ class StorageNodeMetrics(Collector):
         yield _gauge(
             "replicas_damaged",
             "Replicas whose rows are known not to be what was written.",
-            sum(hosted.health.is_damaged for hosted in replicas),
+            sum(hosted.health.is_damaged and not hosted.health.is_only_unchecked for hosted in replicas),
         )
         yield _gauge(
             "replicas_beyond_repair",

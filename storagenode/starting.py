@@ -27,7 +27,7 @@ from trizone.storagenode.core.log_errors import LogBroken, LogContradicted, LogC
 from trizone.storagenode.core.store_errors import StoreFull, is_out_of_space
 from trizone.storagenode.log.node_log import NodeLog, Recovered
 from trizone.storagenode.log.segments import has_log
-from trizone.storagenode.replicas.health import WHOLE, Damage, Found, after_restart, step
+from trizone.storagenode.replicas.health import WHOLE, Crashed, Damage, Found, after_restart, step
 from trizone.storagenode.replicas.health_file import load_healths, save_healths
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.storage import stop_files
@@ -82,10 +82,11 @@ def review_stores(disk: Disk, data: str, stop: LastStop, recovered: Recovered, c
         _log.error("the process crashed again and again: its small stores are rebuilt, and its large ones verified")
     checks_pages = suspects_pages(disk, data, stop)
     kept = custody.review(stop, checks_pages=checks_pages)
+    unchecked = set(kept) if checks_pages else set()
     if stop is LastStop.MACHINE_CRASHED:
         kept = [(found.partition, found.replica) for found in recovered.replicas.values()]
-    if stop is LastStop.MACHINE_CRASHED or custody.suspects or (kept and stop is not LastStop.CLEAN):
-        _require_replay(disk, data, recovered, kept, custody.suspects)
+    if stop is LastStop.MACHINE_CRASHED or custody.suspects or unchecked or (kept and stop is not LastStop.CLEAN):
+        _require_replay(disk, data, recovered, kept, custody.suspects, unchecked)
     if checks_pages:
         forget_crash(disk, data)
     stop_files.record_running(disk, data)
@@ -93,16 +94,23 @@ def review_stores(disk: Disk, data: str, stop: LastStop, recovered: Recovered, c
 
 
 def _require_replay(
-    disk: Disk, data: str, recovered: Recovered, rolled_back: Iterable[Ids], suspects: dict[Ids, str]
+    disk: Disk,
+    data: str,
+    recovered: Recovered,
+    rolled_back: Iterable[Ids],
+    suspects: dict[Ids, str],
+    unchecked: set[Ids],
 ) -> None:
-    """Durably note that these stores serve only after a replay or a verification, even if this process is killed."""
+    """Durably note that these stores serve only after a replay, a check or a verification, even after a kill."""
     healths = load_healths(disk, data)
     for ids in rolled_back:
         if (found := recovered.replicas.get(ids[0])) is not None:
             # The epoch (Raft term) and position of the replica's last log entry.
             end = (found.epochs[-1][0] if found.epochs else found.snapshot_epoch, found.last_position)
             health = after_restart(healths.get(ids[1], WHOLE), end)
-            healths[ids[1]] = step(health, Found(Damage.STORE, suspects[ids])) if ids in suspects else health
+            if ids in suspects:
+                health = step(health, Found(Damage.STORE, suspects[ids]))
+            healths[ids[1]] = step(health, Crashed()) if ids in unchecked else health
     save_healths(disk, data, healths)
 
 

@@ -35,7 +35,7 @@ def problem_of(hosted: HostedReplica) -> ReplicaProblem | None:
     """Return the first reason for which the replica does not work, or None if it works."""
     replica = hosted.replica
     state = hosted.health.state
-    if hosted.lifecycle.awaits_restore:  # its store has yet to be restored from its snapshot after a start
+    if hosted.lifecycle.awaits_restore or hosted.health.is_only_unchecked:  # the start has left its store for later
         return ReplicaProblem.REPLAYING
     problems = {
         ReplicaProblem.HALTED: hosted.is_halted,
@@ -128,6 +128,8 @@ def _detail(hosted: HostedReplica, problem: ReplicaProblem | None) -> str:
         return error_detail(*hosted.errors.incidents[0])
     if hosted.lifecycle.awaits_restore:
         return "its store is being restored from its snapshot"
+    if hosted.health.is_only_unchecked:
+        return "the pages of its store are being checked after a crash"
     if hosted.lifecycle.awaits_verification:
         return f"its store is being verified, because {hosted.health.reason}"
     if hosted.replica.lacks_state and not hosted.health.is_damaged:

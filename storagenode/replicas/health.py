@@ -65,6 +65,8 @@ class ReplicaHealth(msgspec.Struct, frozen=True, omit_defaults=True):
     """The position that a peer's snapshot must cover, because the local log is damaged there."""
     replay_to: tuple[int, int] = (0, 0)
     """The epoch and position at which replaying ends. A later epoch ends it too, as it may replace that entry."""
+    is_only_unchecked: bool = False
+    """Whether its only fault is a crash, since which its pages have not been checked. Its rows are not in doubt."""
 
     @property
     def serves(self) -> bool:
@@ -122,6 +124,10 @@ class Found(NamedTuple):
     covers: int = 0
 
 
+class Crashed(NamedTuple):
+    """The process has ended in a way that a damaged page of any store could explain."""
+
+
 class Blocked(NamedTuple):
     """A repair or a replay cannot go on for now."""
 
@@ -146,7 +152,7 @@ class Reached(NamedTuple):
     position: int
 
 
-type Event = Found | Blocked | NoSource | Rebuilt | Reached
+type Event = Found | Crashed | Blocked | NoSource | Rebuilt | Reached
 
 
 def step(health: ReplicaHealth, event: Event) -> ReplicaHealth:
@@ -161,7 +167,11 @@ def step(health: ReplicaHealth, event: Event) -> ReplicaHealth:
                 faults=(health.faults - {Damage.CHECKPOINT} if is_worse else health.faults) | {fault},
                 reason=health.reason or reason,
                 covers=max(health.covers, covers),
+                is_only_unchecked=False,
             )
+        case Crashed():
+            doubted = step(health, Found(Damage.STORE, "the process has crashed"))
+            return replace(doubted, is_only_unchecked=health.is_only_unchecked or not health.is_damaged)
         case Blocked(blocking_reason) if health.state is not _WHOLE:
             return replace(health, blocking_reason=blocking_reason)
         case NoSource() if health.is_damaged:
@@ -183,5 +193,5 @@ def after_restart(saved: ReplicaHealth, replay_to: tuple[int, int] | None) -> Re
     target = max(saved.replay_to, replay_to or (0, 0))
     if faults := saved.faults - LOG_FAULTS - {Damage.CHECKPOINT}:
         state = HealthState.REPAIRING if Damage.CHECKPOINT in saved.faults else saved.state
-        return ReplicaHealth(state, faults, saved.reason, replay_to=target)
+        return ReplicaHealth(state, faults, saved.reason, replay_to=target, is_only_unchecked=saved.is_only_unchecked)
     return ReplicaHealth(HealthState.REPLAYING, replay_to=target) if any(target) else WHOLE  # (0, 0): no replay

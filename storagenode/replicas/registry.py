@@ -142,7 +142,8 @@ class Replicas:
         """Host a full replica with the first of these that is readable: its store, its snapshot, or an empty store."""
         ids = found.partition, found.replica
         health = self._parts.health_file.saved.get(found.replica, WHOLE)
-        if after_restart(health, None).is_worse_than_checkpoint and self._custody.is_kept(ids):
+        is_in_doubt = Damage.STORE in health.faults or after_restart(health, None).is_worse_than_checkpoint
+        if is_in_doubt and self._custody.is_kept(ids):
             self._custody.set_aside(ids, health.reason)
         is_splitting = is_young or place is None or place.split is not None or bool(place.children)
         # Splits and repairs need the state, or the knowledge that there is none, from the start.
@@ -158,7 +159,8 @@ class Replicas:
                 store = self._starter.open(*ids)
         is_lost = plan.restored is not None or not store.applied().position
         if store.is_stand_in:
-            health = step(health, Found(Damage.STORE, self._custody.suspects.pop(ids)))
+            reason = self._custody.suspects.pop(ids)
+            health = health if health.is_only_unchecked else step(health, Found(Damage.STORE, reason))
             hosted.lifecycle.lose_state()
         elif plan.cause is Cause.POSTPONED:
             hosted.lifecycle.await_snapshot(Cause.POSTPONED)

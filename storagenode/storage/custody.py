@@ -153,9 +153,9 @@ class Custody:
         checkpoints = held.store.checkpoints
         return held.store.is_stand_in or (checkpoints is not None and checkpoints.base_position > 0)
 
-    def reopen(self, ids: Ids) -> Store:
+    def reopen(self, ids: Ids, *, trusts_cache: bool = False) -> Store:
         """Return a suspect to its checkpoint, check its pages, and open it. Raises StoreError, OSError."""
-        return self._stores.reopen(*ids)
+        return self._stores.reopen(*ids, trusts_cache=trusts_cache)
 
     # --- closed stores ---
 
@@ -170,7 +170,8 @@ class Custody:
     def review(self, stop: LastStop, *, checks_pages: bool) -> list[Ids]:
         """At a start, undo all that the last stop may have damaged. Return the kept stores. Raises OSError.
 
-        A kept store returns to its checkpoint after every stop, because a sync may have failed without a trace.
+        A kept store returns to its checkpoint after every stop, because a sync may have failed without a trace. With
+        `checks_pages`, the caller must see to it that the kept stores of the log's replicas are checked before use.
         """
         kept = []
         for ids in self._stores.existing():
@@ -182,6 +183,8 @@ class Custody:
                     )
                 elif stop is LastStop.KEEPS_CRASHING:
                     self.suspects[ids] = "the process crashed again and again"
+                if self._log.knows(ids[0]):
+                    continue
             elif not (stop.trusted or (stop is LastStop.MACHINE_CRASHED and self._stores.roll_back(*ids))):
                 # A lost record looks like none, so a store that nothing else could rebuild goes to the trash.
                 (self._stores.retire if self._lacks_other_base(ids) else self._stores.discard)(*ids)

@@ -7,6 +7,7 @@ place. A *checkpoint* is the synced state to which a store returns after a power
 
 import errno
 from collections.abc import Callable
+from contextlib import closing
 
 from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.lmdb_lock import allocate_lock_file
@@ -73,11 +74,12 @@ class LmdbStores:
         store.is_stand_in = True
         return store
 
-    def reopen(self, partition: int, replica: int) -> LmdbStore:
-        """Return a closed store to its checkpoint, check its pages as the disk has them, and open it."""
+    def reopen(self, partition: int, replica: int, *, trusts_cache: bool = False) -> LmdbStore:
+        """Return a closed store to its checkpoint, check its pages, by default as the disk has them, and open it."""
         if not self._disk.exists(f"{(path := self._path(partition, replica))}/{DATA_FILE}"):
             raise StoreBroken("its file is missing")
-        uncache_store(self._disk, path)
+        if not trusts_cache:
+            uncache_store(self._disk, path)
         roll_back(self._disk, path)  # without a valid record, the newest state may still prove intact
         if damage := self.structural_damage(partition, replica):
             raise StoreBroken(damage)
@@ -114,6 +116,14 @@ class LmdbStores:
         """Start building a store under a third name, for a download, which waits for neither of the others."""
         self._disk.make_directory(self._staging)
         return self._restoration(partition, replica, f"{self._staging}/{partition:016x}-{replica:016x}-received.mdb")
+
+    def file_bytes(self, partition: int, replica: int) -> int:
+        """The size of a store's file, or 0 if that cannot be opened."""
+        try:
+            with closing(self._disk.open(f"{self._path(partition, replica)}/{DATA_FILE}")) as file:
+                return file.size()
+        except OSError:
+            return 0
 
     def structural_damage(self, partition: int, replica: int) -> str:
         """The first fault in a closed store's pages, or empty."""

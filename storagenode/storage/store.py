@@ -317,7 +317,7 @@ class Stores(Protocol):
         """An empty store that stays in memory, for a replica whose own store is closed."""
         ...
 
-    def reopen(self, partition: int, replica: int) -> Store:
+    def reopen(self, partition: int, replica: int, *, trusts_cache: bool = False) -> Store:
         """Return a closed store to its checkpoint, check its pages as the disk has them, and open it as relied on.
 
         Raises StoreError, OSError.
@@ -346,6 +346,10 @@ class Stores(Protocol):
 
     def receive(self, partition: int, replica: int) -> Restoration:
         """As `restore`, for a peer's file while it arrives. It may run beside both of the others."""
+        ...
+
+    def file_bytes(self, partition: int, replica: int) -> int:
+        """The size of a store's file, or 0 if that cannot be opened."""
         ...
 
     def structural_damage(self, partition: int, replica: int) -> str:

@@ -4,6 +4,8 @@ Such a store is the node's only copy (`storage/custody.py`), so it is repaired w
 its place, with which the replica logs and votes. The store returns to its checkpoint, and its pages and rows are read
 from the disk and verified. The replica then applies its log again. This heals all damage outside the checkpoint, as
 from a failed sync, a damaged lock file or bad memory. `repair.py` asks a peer only if it fails.
+
+After a crash by a signal, the start gives every such store a stand-in, and only its pages are checked.
 """
 
 import logging
@@ -16,7 +18,7 @@ from trizone.cluster.runtime.pace import Pace
 from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.core.log_errors import LogBroken, LogCorrupt
 from trizone.storagenode.core.store_errors import DAMAGE, StoreError, StoreLocked, is_out_of_space, is_system_call_error
-from trizone.storagenode.replicas.health import LOG_FAULTS, Damage, Found
+from trizone.storagenode.replicas.health import LOG_FAULTS, Damage, Found, ReplicaHealth
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
@@ -42,8 +44,8 @@ class _Reopened:
         self._store: Store | None = None
         self.damage: BaseException | None = None
 
-    def open(self, custody: Custody, ids: Ids) -> Store:
-        self._store = custody.reopen(ids)
+    def open(self, custody: Custody, ids: Ids, *, trusts_cache: bool) -> Store:
+        self._store = custody.reopen(ids, trusts_cache=trusts_cache)
         return self._store
 
     def swap(self, into: Store) -> None:
@@ -76,16 +78,8 @@ class Reopening:
             await self._stand_aside(hosted)
             if parts.clock.boottime() < self._reopened_at.pop(hosted.partition_id, -inf) + RELAPSE_S:
                 return
-        reopened, before = _Reopened(), hosted.health
-
-        def resumed() -> None:
-            self._reopened_at[hosted.partition_id] = parts.clock.boottime()
-            if Damage.DIVERGED in before.faults:  # no verification can tell that
-                hosted.lifecycle.change_health(Found(Damage.DIVERGED, before.reason))
-            if (damage := reopened.damage) is not None:
-                fault = Damage.ROW if isinstance(damage, CorruptItem) else Damage.STORE
-                hosted.lifecycle.change_health(Found(fault, str(damage)))
-                hosted.lifecycle.change_health(Found(Damage.CHECKPOINT, ""))
+        reopened = _Reopened()
+        resumed = partial(self._resumed, hosted, reopened, hosted.health)
 
         def is_wanted() -> bool:
             return hosted.store.is_stand_in and hosted.health.faults.isdisjoint(LOG_FAULTS)
@@ -108,6 +102,17 @@ class Reopening:
         if hosted.store.is_stand_in:
             hosted.lifecycle.change_health(Found(Damage.CHECKPOINT, ""))
 
+    def _resumed(self, hosted: HostedReplica, reopened: _Reopened, before: ReplicaHealth) -> None:
+        """Record the faults that remain, now that the replica goes on with the reopened store."""
+        if not before.is_only_unchecked:
+            self._reopened_at[hosted.partition_id] = self._parts.clock.boottime()
+        if Damage.DIVERGED in before.faults:  # no verification can tell that
+            hosted.lifecycle.change_health(Found(Damage.DIVERGED, before.reason))
+        if (damage := reopened.damage) is not None:
+            fault = Damage.ROW if isinstance(damage, CorruptItem) else Damage.STORE
+            hosted.lifecycle.change_health(Found(fault, str(damage)))
+            hosted.lifecycle.change_health(Found(Damage.CHECKPOINT, ""))
+
     async def _stand_aside(self, hosted: HostedReplica) -> None:
         """Close the store, so that nothing more is written to it, and go on with a stand-in."""
         old = self._parts.stores.stand_in(hosted.partition_id, hosted.replica.replica)
@@ -119,9 +124,10 @@ class Reopening:
             raise
 
     async def _verify(self, hosted: HostedReplica, reopened: _Reopened) -> Staged:
-        """Open the store at its checkpoint, and verify its rows."""
+        """Open the store at its checkpoint, and verify its rows if they are in doubt."""
         parts, ids = self._parts, (hosted.partition_id, hosted.replica.replica)
-        store = await parts.executor.run(partial(reopened.open, parts.custody, ids))
+        trusts_cache = hosted.health.is_only_unchecked
+        store = await parts.executor.run(partial(reopened.open, parts.custody, ids, trusts_cache=trusts_cache))
         if (position := store.applied().position) > hosted.replica.last_position:
             raise LogBroken(
                 f"the log of partition {hosted.partition_id} ends before position {position}, which was applied, so "
@@ -130,6 +136,8 @@ class Reopening:
         store.keys = keys = hosted.store.keys
         if (row := store.row(layout.ENCRYPTION_KEY)) is not None:
             keys.learn_stored(row)
+        if hosted.health.is_only_unchecked:
+            return Staged(reopened, store)
         if keys.missing and keys.record is not None:
             await parts.keys.wait_for(keys.record.keys, KEYS_TIMEOUT_S)
             keys.refresh()

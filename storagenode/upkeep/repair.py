@@ -41,6 +41,8 @@ UNREADABLE_TIMEOUT_S: Final = 5.0
 """How long to wait for read errors to clear before fetching the data from peers."""
 PROBE_BYTES: Final = 1 << 20
 """Bytes read to test whether the log is readable again."""
+FOLLOWER_WEIGHT: Final = 4
+"""In the order of a start's repairs, a store counts so many times its size unless its partition should lead here."""
 
 NEEDS_SPACE: Final = "the repair waits for disk space"
 NEEDS_PEER: Final = "the repair waits for another replica's snapshot"
@@ -82,21 +84,24 @@ class Repairs:
         """Start the repair that the replica's health calls for, unless it is running."""
         if hosted.needs_repair and hosted not in self._busy:
             self._busy.add(hosted)
-            _log.error("partition %d: %s; the replica's rows are rebuilt", hosted.partition_id, hosted.health.reason)
+            if not (health := hosted.health).is_only_unchecked:
+                _log.error("partition %d: %s; the replica's rows are rebuilt", hosted.partition_id, health.reason)
             self._tasks.essential(self._repair(hosted))
             self._tasks.essential(self._avoid_leading(hosted))
 
     def resume_all(self) -> None:
-        """Start the repairs that a start has found necessary, beginning with the partitions that should lead here.
+        """Start the repairs that a start has found necessary, beginning with the smallest stores.
 
-        If all nodes must verify their stores, each thus begins with others, and every partition soon has one.
+        Among those of similar size, the partitions that should lead here come first. If all nodes must verify their
+        stores, each thus begins with others, and every partition soon has one.
         """
 
-        def should_lead(hosted: HostedReplica) -> bool:
-            record = self._topology().partition(hosted.partition_id)
-            return record is not None and record.preferred_leader == hosted.replica.replica
+        def cost(hosted: HostedReplica) -> int:
+            record, replica = self._topology().partition(hosted.partition_id), hosted.replica.replica
+            size = self._stores.file_bytes(hosted.partition_id, replica) if hosted.store.is_stand_in else 0
+            return size if record is not None and record.preferred_leader == replica else size * FOLLOWER_WEIGHT
 
-        for hosted in sorted((each for each in self._replicas if each.needs_repair), key=should_lead, reverse=True):
+        for hosted in sorted((each for each in self._replicas if each.needs_repair), key=cost):
             self.resume(hosted)
 
     def log_damaged(self, hosted: HostedReplica, error: LogCorrupt) -> None:
@@ -127,6 +132,10 @@ class Repairs:
                 await self._hand_over(hosted, offered)
                 pause_s = backoff.next()
                 try:
+                    is_check = hosted.health.is_only_unchecked
+                    await self._reopening.attempt(hosted)
+                    if is_check and not hosted.needs_repair:  # nothing was damaged
+                        return
                     if not await self._rebuild_locally(hosted):
                         pause_s = await self._rebuild_from_peer(hosted, pause_s)
                 except (OSError, StoreError) as error:
@@ -197,7 +206,7 @@ class Repairs:
         return False
 
     async def _rebuild_locally(self, hosted: HostedReplica) -> bool:
-        """Rebuild from the checkpoint, the local snapshot, or an untrimmed log. Later entries are replayed afterwards.
+        """Rebuild from the local snapshot or an untrimmed log. Later entries are replayed afterwards.
 
         Returns whether nothing is left to do: the store is replaced, or the replica is dropped.
         """
@@ -206,7 +215,6 @@ class Repairs:
             is_fetched = hosted.replica.lacks_state and not hosted.store.is_stand_in
             return hosted.health.is_damaged and hosted.health.trusts_own_files and not is_fetched
 
-        await self._reopening.attempt(hosted)
         replacement = Replacement(Cause.REPAIR, partial(self._build_local_store, hosted), is_wanted)
         return (is_wanted() and await self._replacer.replace(hosted, replacement)) or not hosted.needs_repair
 

@@ -41,6 +41,6 @@ def suspects_pages(disk: Disk, folder: str, stop: LastStop) -> bool:
 
 
 def forget_crash(disk: Disk, folder: str) -> None:
-    """Empty the file, once the stores are checked. It stays, because `record_crashes` keeps it open. Raises OSError."""
+    """Empty the file, once each store is checked or marked. `record_crashes` keeps it open. Raises OSError."""
     with closing(disk.open(f"{folder}/{CRASH_FILE}")) as file:
         file.truncate(0)

@@ -21,8 +21,10 @@ from tests.simulation.swarm.thresholds import lowered
 from tests.support.unforeseen import expecting_errors
 from tests.support.unlifted import unlifted
 from tests.support.waiting import until
+from trizone.cluster.runtime.files import replace_file
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.snapshots.installer import Installer
+from trizone.storagenode.storage.stop_files import CRASH_FILE
 
 SEED: Final = 2
 KEYS: Final = 24
@@ -102,6 +104,12 @@ class Scene:
         """Kill a node, and start it until it listens."""
         await self.stop(member)
         member.configure(**settings)
+        await self.start(member)
+
+    async def abort(self, member: NodeMember, tracebacks: bytes = b"Fatal Python error: Aborted") -> None:
+        """Restart a node after a crash by a signal, or without `tracebacks` after a kill that is known as one."""
+        await self.stop(member)
+        replace_file(member.disk, "data", CRASH_FILE, tracebacks)
         await self.start(member)
 
     async def stop(self, member: NodeMember, *, power_lost: bool = False) -> None:

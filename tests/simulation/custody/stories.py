@@ -91,6 +91,12 @@ async def crash_loop(scene: Scene) -> None:
     await _advances(scene)
 
 
+async def crash_by_a_signal(scene: Scene) -> None:
+    await _write_ahead(scene)
+    await scene.on_each(scene.abort)
+    await _advances(scene)
+
+
 async def _fail_sync(scene: Scene, name: str, member) -> None:
     disk, path, failed = member.store_disk, _folder(scene, member) / name, asyncio.Event()
 
@@ -392,6 +398,7 @@ STORIES = {
     "before the lift": Story(before_the_lift, is_unlifted=True),
     "kill": Story(kill),
     "crash loop": Story(crash_loop),
+    "crash by a signal": Story(crash_by_a_signal),
     "failed sync": Story(failed_sync("data.mdb")),
     "failed sync of the record": Story(failed_sync("checkpoint")),
     "failed sync and kill": Story(failed_sync("data.mdb", is_killed=True)),

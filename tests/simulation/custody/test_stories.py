@@ -12,6 +12,7 @@ SAMPLES = 2
 MILDER = (
     "before the lift",
     "kill",
+    "crash by a signal",
     "failed sync",
     "zeroed table of readers",
     "suspected damage",

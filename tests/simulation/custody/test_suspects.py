@@ -79,8 +79,8 @@ def test_a_passing_read_error_does_not_replace_the_checkpoint_by_the_doubted_sta
                 raise errors.pop()
             return real(*given)
 
-        def watched(*given):
-            opened.append((store := reopen(*given)).applied().position)
+        def watched(*given, **options):
+            opened.append((store := reopen(*given, **options)).applied().position)
             return store
 
         await scene.world.settle()
