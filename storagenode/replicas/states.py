@@ -30,6 +30,8 @@ class ReplicaState(StrEnum):
     """An unforeseen error has kept it from applying an entry. It stays locked until a rebuild or a restart."""
     RECOVERING = auto()
     """It is being repaired or replays its log, so that a read could miss rows."""
+    UNREADABLE = auto()
+    """It is recovering from damage, and not only replaying."""
     DAMAGED = auto()
     """Its store or its log is damaged."""
     BAD_ROWS = auto()
@@ -47,6 +49,8 @@ class StorePurpose(StrEnum):
 
     SERVE = auto()
     """Answer requests, and feed the readers of its changes."""
+    READ = auto()
+    """Read the rows as of some committed entry, however old. This is all that a replaying replica may serve."""
     UNLOCK = auto()
     """Apply the entries that it has stored while it was locked."""
     CHECK = auto()
@@ -80,6 +84,7 @@ _NO_ROWS: Final = _GONE | {_State.LOG_ONLY, _State.EMPTY}
 FORBIDDEN_BY: Final[dict[StorePurpose, frozenset[ReplicaState]]] = {
     # `may_serve` caches this row, so it names no state of the Raft core. A replica without rows has no schema.
     StorePurpose.SERVE: _GONE | {_State.LOCKED, _State.HALTED, _State.RECOVERING},
+    StorePurpose.READ: _GONE | {_State.LOCKED, _State.HALTED, _State.UNREADABLE},
     StorePurpose.UNLOCK: _GONE | {_State.HALTED, _State.HIDDEN_ROWS},
     StorePurpose.CHECK: _NO_ROWS | {_State.LOCKED, _State.DAMAGED},
     StorePurpose.COPY: _NO_ROWS | {_State.LOCKED, _State.DAMAGED},
@@ -102,6 +107,7 @@ def health_states(health: ReplicaHealth) -> set[ReplicaState]:
     """Return the states that follow from a replica's health."""
     applies = {
         _State.RECOVERING: not health.serves,
+        _State.UNREADABLE: health.is_damaged and not health.serves,
         _State.DAMAGED: health.is_damaged,
         _State.BAD_ROWS: not health.has_intact_rows,
         _State.HIDDEN_ROWS: health.hides_rows,

@@ -99,7 +99,7 @@ class VectorSearches:
         assert self.cache is not None
         if machine not in self._blocks:
             self._blocks[machine] = (
-                hosted.begin_use(StorePurpose.SERVE),
+                hosted.begin_use(StorePurpose.READ),
                 (blocks := ReplicaBlocks(self.cache, hosted.store)),
             )
             machine.before_write = blocks.before_write
@@ -123,7 +123,7 @@ class SearchRun:
 
     def __init__(self, searches: VectorSearches, hosted: HostedReplica, responder: Responder) -> None:
         self._searches = searches
-        self._hosted, self._use = hosted, hosted.begin_use(StorePurpose.SERVE)
+        self._hosted, self._use = hosted, hosted.begin_use(StorePurpose.READ)
         self._responder = responder
         self._query = responder.request.query
         self._search: VectorSearch | None = None
