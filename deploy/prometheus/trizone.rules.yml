@@ -401,7 +401,7 @@ groups:
           runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonediskhangs'
       - alert: TrizoneNodeImpaired
         expr: >-
-          (trizone_storagenode_impaired{reason!="no-space"} == 1)
+          (trizone_storagenode_impaired{reason!~"no-space|full-log"} == 1)
           * on (instance) group_left (region, zone, name) instance:trizone:name
         for: 1m
         labels: { severity: ticket }

@@ -1,8 +1,9 @@
 """Hands the leaders of an impaired node over to healthy ones.
 
-A node is *impaired* if it is much slower than its peers, or its disk is hung or short of space. `monitor.py` then calls
-`step` repeatedly. A *hand-over* is a Raft leadership transfer of one partition to another voter, its *successor*.
-That needs the leader's last entries, so the leaders of a node with failing links `step_down` instead.
+A node is *impaired* if it is much slower than its peers, its disk is hung or short of space, or its log is near its
+bound. `monitor.py` then calls `step` repeatedly. A *hand-over* is a Raft leadership transfer of one partition to
+another voter, its *successor*. That needs the leader's last entries, so the leaders of a node with failing links
+`step_down` instead.
 """
 
 from collections.abc import Container
@@ -31,11 +32,11 @@ class Evacuation:
         self._pressure = pressure
         self._clock = parts.clock
 
-    def step(self, *, for_space: bool, to_nodes: Container[int] | None = None) -> bool:
+    def step(self, *, for_space: bool, for_log: bool = False, to_nodes: Container[int] | None = None) -> bool:
         """Start hand-overs until `ELECTIONS_AT_ONCE` are under way, and return whether any is.
 
-        `for_space` says that this node is short of disk space, and so refuses writes. With `to_nodes`, only successors
-        on those nodes count.
+        `for_space` says that this node is short of disk space, and so refuses writes; `for_log`, that its log will
+        soon make it do so. With `to_nodes`, only successors on those nodes count.
         """
         # `leads` has an entry for each linked peer. If all of them are short of space, none can take over.
         if len(self._peers.short_nodes) == len(self._peers.leads):
@@ -46,7 +47,7 @@ class Evacuation:
             replica = hosted.replica
             if moving >= ELECTIONS_AT_ONCE or replica.handing_over:
                 continue
-            ready = self._ready_successors(hosted, for_space=for_space)
+            ready = self._ready_successors(hosted, for_space=for_space, for_log=for_log)
             if ready := [voter for voter in ready if to_nodes is None or hosted.node_of(voter) in to_nodes]:
                 self._hand_overs.to(hosted, ready[hosted.partition_id % len(ready)])  # spreads the partitions
                 moving += 1
@@ -76,17 +77,19 @@ class Evacuation:
                 return True
         return False
 
-    def _ready_successors(self, hosted: HostedReplica, *, for_space: bool) -> list[int]:
+    def _ready_successors(self, hosted: HostedReplica, *, for_space: bool, for_log: bool) -> list[int]:
         """Return the replicas that could lead at once. A slow one is better than a leader that refuses writes."""
         replica = hosted.replica
         # The log position that a successor must have. A slow node allows more lag: its links keep much in flight.
-        least = replica.last_position - (LAG_ENTRIES_MAX if for_space else CAUGHT_UP_ENTRIES)
+        least = replica.last_position - (LAG_ENTRIES_MAX if for_space or for_log else CAUGHT_UP_ENTRIES)
         able = self._hand_overs.answering(hosted)  # the other voters that answer heartbeats
         healthy = {voter for voter in able if not self._peers.is_impaired(hosted.node_of(voter))}
         ready = [voter for voter in self._pressure.successors(hosted) if (replica.match_of(voter) or 0) >= least]
         best = [voter for voter in ready if voter in healthy]
         if for_space:
             return best or ready
+        if for_log:
+            return [voter for voter in self._pressure.successors_for_log(hosted) if voter in ready]
         # Here `quorum_has_room` only tests whether the voters in `able` form a majority.
         # While every quorum needs this node, a move would gain nothing, and its election would wait for this node.
         return best if quorum_has_room(replica.membership, able.__contains__) else []

@@ -6,6 +6,8 @@ Nodes learn of each other's disks from replication frames, so this works without
 A shortage has two degrees. A disk that is *short* (`space.short`, `flusher.short_of_space`, `peers.short_nodes`) is
 down to its reserves, and still takes writes that add no data, such as deletes. Once the log is `full`, or a replica is
 `out_of_space` in its log or its store, it takes no write at all.
+
+The log also has a bound of its own, above which a leader refuses growing writes. Leaders leave before it is reached.
 """
 
 from collections.abc import Iterable
@@ -20,6 +22,8 @@ from trizone.storagenode.space.admission import quorum_has_room
 LOG_TOO_LARGE: Final = (
     "The log of a storage node is larger than log_bytes_max: only reads and deletes are served until snapshots trim it"
 )
+LOG_SHARE_TO_ENTER, LOG_SHARE_TO_STAY = 7 / 8, 3 / 4
+"""The shares of its bound at which a log impairs its node. A healthy one keeps entries for others up to the second."""
 
 
 class Pressure:
@@ -31,6 +35,20 @@ class Pressure:
         self._space = parts.space
         self._peers = parts.peers
         self._hand_overs = parts.hand_overs
+        self.log_full_since: float | None = None
+        """Since when the log has been near its bound, or None if it is not."""
+
+    @property
+    def log_share(self) -> float:
+        """The log's size as a share of its bound."""
+        return self._log.size / self._space.log_bound
+
+    def watch_log(self, now: float) -> None:
+        """Update `log_full_since`."""
+        if self.log_share <= LOG_SHARE_TO_STAY:
+            self.log_full_since = None
+        elif self.log_full_since is None and self.log_share > LOG_SHARE_TO_ENTER:
+            self.log_full_since = now
 
     @property
     def limits_writes(self) -> bool:
@@ -53,7 +71,8 @@ class Pressure:
             # If another replica can take over, the router should just retry, and not report a full disk.
             return hosted.not_serving() if self.successors(hosted) else Refusal(reason=Refusal.DISK_FULL)
         if self._log.size > self._space.log_bound:
-            return Refusal(reason=Refusal.DISK_FULL, detail=LOG_TOO_LARGE)
+            is_leaving = self.successors_for_log(hosted)
+            return hosted.not_serving() if is_leaving else Refusal(reason=Refusal.DISK_FULL, detail=LOG_TOO_LARGE)
         return None
 
     def _has_room(self, hosted: HostedReplica, replica: int) -> bool:
@@ -64,6 +83,15 @@ class Pressure:
     def successors(self, hosted: HostedReplica) -> list[int]:
         """Return the other voters that could lead: they answer, and have room and a usable store."""
         return self.able_to_lead(hosted, self._hand_overs.answering(hosted))
+
+    def successors_for_log(self, hosted: HostedReplica) -> list[int]:
+        """Return the successors of a leader whose log is near its bound: only healthy ones, which do not hand it back.
+
+        It stays while a follower fetches its state, since no other replica keeps the entries after that.
+        """
+        if hosted.replica.sending.installing_peers:
+            return []
+        return [voter for voter in self.successors(hosted) if not self._peers.is_impaired(hosted.node_of(voter))]
 
     def able_to_lead(self, hosted: HostedReplica, voters: Iterable[int]) -> list[int]:
         """Return those of these other voters that have room and a usable store."""

@@ -11,6 +11,7 @@ class Impairment(StrEnum):
     """The reason for which a node is impaired. The values appear in frames, reports, metrics and the status."""
 
     NO_SPACE = "no-space"
+    FULL_LOG = "full-log"
     HUNG_DISK = "hung-disk"
     SLOW_DISK = "slow-disk"
     SLOW_PROCESS = "slow-process"
@@ -25,6 +26,10 @@ SLOWNESS: Final = frozenset(
 
 REMEDIES: Final[dict[str, str]] = {
     Impairment.NO_SPACE: "Make room on its disk, or add a node to its zone.",
+    Impairment.FULL_LOG: (
+        "Its log shrinks once its replicas are verified or repaired. If that lasts, read the node's log, or raise "
+        "log_bytes_max."
+    ),
     Impairment.HUNG_DISK: (
         "Check its disk and the kernel's log. Its replicas are rebuilt on spare nodes after replace_after."
     ),

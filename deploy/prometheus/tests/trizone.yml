@@ -777,6 +777,7 @@ tests:
     input_series:
       - { series: 'trizone_storagenode_info{job="storagenode",instance="n1:9090",name="node-n1",zone="a",region="us-east-1"}', values: "1x10" }
       - { series: 'trizone_storagenode_impaired{instance="n1:9090",reason="no-space"}', values: "1x10" }
+      - { series: 'trizone_storagenode_impaired{instance="n1:9090",reason="full-log"}', values: "1x10" }
       - { series: 'trizone_storagenode_impaired{instance="n1:9090",reason="slow-disk"}', values: "0 0 0 0 1 0" }
     alert_rule_test:
       - eval_time: 4m

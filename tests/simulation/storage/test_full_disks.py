@@ -3,6 +3,7 @@
 import asyncio
 import errno
 import logging
+from contextlib import AsyncExitStack
 from functools import partial, wraps
 from inspect import signature
 from unittest.mock import patch
@@ -456,7 +457,9 @@ async def test_a_repair_does_not_use_a_download_that_is_not_installed(made):
 
 @simulated(log_bytes_max=512 << 10)
 async def test_a_log_over_its_bound_is_named_in_the_error(made):
-    async with made.node(leader(made)).node.snapshots.copier.bulk:
+    async with AsyncExitStack() as stack:
+        for member in made.cluster.nodes:
+            await stack.enter_async_context(member.node.snapshots.copier.bulk)
         replies = [await put(made) for _ in range(60)]
     assert "larger than log_bytes_max" in str(replies[-1])
 
