@@ -2,11 +2,13 @@
 
 import gc
 import os
+from collections.abc import Iterator
 
 import pytest
 from hypothesis import HealthCheck, settings
 
 from tests.support.programs import require
+from tests.support.scratch import scratch_space
 
 pytest_plugins = ["tests.tiers.plugin", "tests.support.unforeseen"]
 
@@ -27,6 +29,12 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
     """Skip a test that lacks a program. This comes after pytest's own `skipif`, and before the test's fixtures."""
     for marker in item.iter_markers("needs"):
         require(*marker.args)
+
+
+@pytest.fixture(autouse=True)
+def _scratch() -> Iterator[None]:
+    with scratch_space():
+        yield
 
 
 def pytest_collection_finish() -> None:

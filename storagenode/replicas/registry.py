@@ -53,7 +53,7 @@ from trizone.storagenode.replicas.young_stores import YoungStores
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
 from trizone.storagenode.state.locked import committed_seal
 from trizone.storagenode.storage.custody import is_relied_on
-from trizone.storagenode.storage.memory_store import MemoryStore
+from trizone.storagenode.storage.lmdb_store import memory_store
 from trizone.storagenode.storage.snapshot_recovery import (
     founding_membership,
     log_lost_state,
@@ -130,7 +130,7 @@ class Replicas:
             membership, found.hard_state, summary, is_new=False, log_only=log_only, doubt_seconds=doubt_seconds
         )
         if log_only:
-            self._add(found.partition, found.replica, place, origin, MemoryStore())
+            self._add(found.partition, found.replica, place, origin, memory_store())
         else:
             # It may be the child of a recent split: the catalog does not list it yet, or still lists its parent.
             is_young = place is None or topology.partition(place.parent) is not None
@@ -321,7 +321,7 @@ class Replicas:
         """
         await self._opening.take()
         founds = place.replica in partition.founders and not partition.parent  # a child never begins empty
-        store: Store | None = MemoryStore() if place.log_only else None
+        store: Store | None = memory_store() if place.log_only else None
         is_small = founds or partition.began_lazy()
         if store is None and not (is_small and self._may_begin_in_memory(partition.id, place.replica)):
             store = await self._opened(partition.id, place.replica)

@@ -27,7 +27,7 @@ from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.writes.deduplication import Deduplication, IdReader
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
-from trizone.storagenode.storage.memory_store import MemoryStore
+from trizone.storagenode.storage.lmdb_store import memory_store
 from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.storage.store import Applied, Store, StoreBroken, StoreRows, WriteBatch
 
@@ -57,7 +57,7 @@ class LockedMachine(PartitionMachine):
     """
 
     def __init__(self, store: Store, before: PartitionMachine | None = None, ids: IdReader | None = None) -> None:
-        super().__init__(MemoryStore())
+        super().__init__(memory_store())
         self._locked_store = store
         self._replaying: PartitionMachine | None = None
         self.deduplication = Deduplication(store, InFlightMaps(), ids if before is None else before.deduplication)
@@ -160,7 +160,7 @@ class LockedMachine(PartitionMachine):
 
 def halted_machine(store: Store) -> LockedMachine:
     """Return a machine that is never unlocked. It neither loads nor inherits operation ids, which may be at fault."""
-    return LockedMachine(store, PartitionMachine(MemoryStore()))
+    return LockedMachine(store, PartitionMachine(memory_store()))
 
 
 class _Rewound:

@@ -83,7 +83,7 @@ class LmdbStore:
         large: LargeStores = LargeStores(),  # noqa: B008
         is_relied_on: bool = False,
     ) -> None:
-        """Open the store at `path`, or create it in an existing folder.
+        """Open the store at `path`, or create it in an existing folder. Without a path, it stays in memory.
 
         - `map_bytes`: the first size of its memory map.
         - `copied`: `path` is a file, the copy of some replica's store of the same partition; it becomes this replica's.
@@ -99,7 +99,7 @@ class LmdbStore:
         """
         self._environment: Environment | MemoryEnvironment = (
             Environment(path, map_bytes, is_file=copied or is_file, create=not copied)
-            if later_on is None
+            if path and later_on is None
             else MemoryEnvironment(later_on, path)
         )
         self.pages = self._environment.pages
@@ -387,7 +387,7 @@ class LmdbStore:
 
     def persist(self) -> None:
         """Move the rows from memory to the disk, unless they are there. Raises StoreError."""
-        if not self.is_stand_in:
+        if self._environment.path and not self.is_stand_in:
             self._on_disk()
 
     def _on_disk(self) -> Environment:
@@ -493,6 +493,11 @@ class LmdbStore:
         ours = layout.format_row(partition, replica, deflated=self._is_deflated)
         if row != ours:
             self._environment.write(lambda writing: writing.put(layout.FORMAT_KEY, ours), self._end_walk)
+
+
+def memory_store() -> LmdbStore:
+    """Return an empty store that never gets a file, and so can be neither copied nor pinned."""
+    return LmdbStore("", 0, 0)
 
 
 def _verify_meta(key: bytes, value: bytes) -> None:

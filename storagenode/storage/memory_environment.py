@@ -1,7 +1,7 @@
-"""Holds the first rows of a new store in memory, behind the calls that `LmdbStore` makes to an LMDB environment.
+"""Holds a store's rows in memory, behind the calls that `LmdbStore` makes to an LMDB environment.
 
-Creating and removing an environment costs more than all requests to a small table that a test uses once. The log has
-everything that is in here.
+A new store begins so, because creating and removing an environment costs more than all requests to a small table that
+a test uses once. The log has everything that is in here. An empty store that only holds a place stays in memory.
 """
 
 from bisect import bisect_left
@@ -117,11 +117,14 @@ class _Rows:
 
 
 class MemoryEnvironment:
-    """Stands in for the `Environment` in the folder `path`, which it does not create before `to_disk`."""
+    """Stands in for the `Environment` in the folder `path`, which it does not create before `to_disk`.
+
+    Without a disk, the rows stay in memory at any size.
+    """
 
     pages = IN_MEMORY
 
-    def __init__(self, disk: Disk, path: str) -> None:
+    def __init__(self, disk: Disk | None, path: str) -> None:
         self.path = path
         self._disk = disk
         self._rows = _Rows({}, 0)
@@ -130,7 +133,7 @@ class MemoryEnvironment:
     @property
     def is_full(self) -> bool:
         """Whether further writes belong into LMDB."""
-        return self._rows.size > BYTES_MAX
+        return self._rows.size > BYTES_MAX and self._disk is not None
 
     def get(self, key: bytes, _verify: Verify) -> bytes | None:
         """The value of one row."""
@@ -161,6 +164,7 @@ class MemoryEnvironment:
 
     def to_disk(self, map_bytes: int) -> Environment:
         """Create the environment, and write all rows in one transaction. Syncs nothing. Raises StoreError."""
+        assert self._disk is not None, "this store has no folder"
         if self._closed:
             raise StoreBroken(f"{self.path} is closed")
         environment, rows = None, sorted(self._rows.values.items())

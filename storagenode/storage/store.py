@@ -1,7 +1,6 @@
 """The interface of a replica's store. The log provides durability; a store only has to be consistent. Pure.
 
-`lmdb_store` is the implementation on disk. `memory_store` serves tests, replicas that keep only a log, and as an empty
-stand-in for replicas that lack their encryption keys.
+`lmdb_store` implements it, on the disk or in memory.
 
 A store is one sorted map. An item is addressed by its *row key*; a *whole key* has a byte for the kind of row in front
 (`layout`). A *walk* verifies all rows in slices. A *checkpoint* is the synced state to which a store returns after a

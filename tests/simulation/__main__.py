@@ -43,6 +43,7 @@ from tests.simulation.sick.links import draw_links, run_links
 from tests.simulation.sick.scenario import draw_sick, run_sick
 from tests.simulation.swarm.plans import draw_swarm
 from tests.simulation.swarm.scenario import run_swarm
+from tests.support.scratch import scratch_space
 
 SCENARIOS = {
     "storm": (lambda _: Plan(), run_storm),
@@ -90,12 +91,12 @@ def main() -> int:
     parser.add_argument("--seconds", type=float, help="virtual seconds of faults")
     parser.add_argument("--limit", type=float, default=1e9, help="begin no more seeds after so many real seconds")
     parser.add_argument("--workers", type=int, default=2, help="processes")
-    parser.add_argument("--in-memory", action="store_true", help="stores in memory instead of LMDB")
+    parser.add_argument("--small-stores", action="store_true", help="no store becomes large")
     parser.add_argument("--cold", action="store_true", help="stores whose pages must be fetched")
     parser.add_argument("--trace", type=Path, metavar="FILE", help="write the first seed's trace here")
     parser.add_argument("--reached", type=Path, metavar="FILE", help="add the entered handlers to this record")
     options = parser.parse_args()
-    run = _Runner(options.scenario, options.seconds, in_memory=options.in_memory, is_cold=options.cold)
+    run = _Runner(options.scenario, options.seconds, small_stores=options.small_stores, is_cold=options.cold)
     seeds = range(options.first, options.first + options.count)
     if options.trace is not None:
         outcome = run(options.first, keep_trace=True)
@@ -149,14 +150,16 @@ def _run_before(deadline: float, run: _Runner, seed: int) -> Outcome | None:
 class _Runner:
     """Runs of one plan, for a pool."""
 
-    def __init__(self, scenario: str, seconds: float | None, *, in_memory: bool, is_cold: bool) -> None:
+    def __init__(self, scenario: str, seconds: float | None, *, small_stores: bool, is_cold: bool) -> None:
         self._is_cold = is_cold
         self.scenario = scenario
-        self._changes = ({"in_memory": True} if in_memory else {}) | ({} if seconds is None else {"seconds": seconds})
+        self._changes = ({"small_stores": True} if small_stores else {}) | (
+            {} if seconds is None else {"seconds": seconds}
+        )
 
     def __call__(self, seed: int, *, keep_trace: bool = False) -> Outcome:
         plan_of, run = SCENARIOS[self.scenario]
-        with cold_pages(Coldness()) if self._is_cold else nullcontext():
+        with scratch_space(), cold_pages(Coldness()) if self._is_cold else nullcontext():
             outcome = run(seed, replace(for_seed(plan_of(seed), seed), **self._changes))
         if not keep_trace:
             outcome.trace.forget()

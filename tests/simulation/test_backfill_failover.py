@@ -52,7 +52,7 @@ async def the_leader_dies_with_undelivered_rows(made):
     assert reply.body["Count"] == 7, "the index lacks items"
 
 
-STORY = partial(run, 1, the_leader_dies_with_undelivered_rows, in_memory=True)
+STORY = partial(run, 1, the_leader_dies_with_undelivered_rows)
 
 
 @pytest.mark.slow

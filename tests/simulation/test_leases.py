@@ -33,7 +33,7 @@ async def a_restarted_voter_elects_a_second_leader(made):
     assert not old.may_read(), "the old leader reads while the new one writes"
 
 
-STORY = partial(run, 1, a_restarted_voter_elects_a_second_leader, in_memory=True, **SETTINGS)
+STORY = partial(run, 1, a_restarted_voter_elects_a_second_leader, **SETTINGS)
 
 
 @pytest.mark.extended

@@ -32,6 +32,6 @@ def test_a_trace_depends_only_on_its_seed() -> None:
     assert first == trace(101, encrypted) != trace(102, encrypted)
 
 
-def test_stores_in_memory_do_as_well() -> None:
-    outcome = run_storm(103, Plan(seconds=10, pause=(0.1, 0.8), in_memory=True))
+def test_small_stores_do_as_well() -> None:
+    outcome = run_storm(103, Plan(seconds=10, pause=(0.1, 0.8), small_stores=True))
     assert not outcome.violations, outcome.report()

@@ -15,7 +15,7 @@ from tests.support.waiting import until
 from trizone.replication.heartbeats import BeatReply
 from trizone.replication.timing import Timing
 
-SETTINGS = {"timer_scale": 10.0, "roll_call_seconds": 0.0, "in_memory": True}
+SETTINGS = {"timer_scale": 10.0, "roll_call_seconds": 0.0}
 
 
 async def restart_unscaled(members):
@@ -66,7 +66,7 @@ def test_a_leader_outlasts_a_pause_only_with_scaled_timers(scale, keeps_its_plac
         await asyncio.sleep(2.5)
         assert all(replica(made, name).replica.role == "follower" for name in others) == keeps_its_place
 
-    run(1, pause_the_leader, in_memory=True, timer_scale=scale)
+    run(1, pause_the_leader, timer_scale=scale)
 
 
 def auto_admin_story(*, hears_of_it):

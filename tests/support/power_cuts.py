@@ -7,6 +7,7 @@ of the versions since then, and each file one of its lengths, or a shorter one.
 import os
 import shutil
 from contextlib import nullcontext
+from copy import deepcopy
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -69,6 +70,7 @@ class WatchedFile:
 
     def write_at(self, offset, data):
         self._disk.before("write", self._path)
+        self._disk.before_growth(self._path, offset + len(data) - self._file.size())
         self._inode.evict(self._path)
         self._file.write_at(offset, data)
         self._disk.changed(self._path)
@@ -88,6 +90,7 @@ class WatchedFile:
     def allocate(self, length):
         if self._file.size() or length > _SMALL_BYTES:
             note_disk_wait("allocation", self._path)
+        self._disk.before_growth(self._path, length - self._file.size())
         self._file.allocate(length)
 
     def sync(self):
@@ -100,7 +103,8 @@ class WatchedFile:
 class PowerCutDisk(LocalDisk):
     """`stores` is the folder of the stores' folders.
 
-    `before` is called before each change, and may raise. `changed` is called after it, and `lost` after damage.
+    `before` is called before each change, and `before_growth` with the bytes that it adds; both may raise. `changed` is
+    called after it, and `lost` after damage.
     """
 
     def __init__(self, stores):
@@ -108,6 +112,7 @@ class PowerCutDisk(LocalDisk):
         self._inodes = {}
         self._durable_names = {}
         self.before = lambda _operation, _path: None
+        self.before_growth = lambda _path, _size: None
         self.changed = self.lost = lambda _path: None
 
     def inode(self, path):
@@ -227,6 +232,27 @@ class PowerCutDisk(LocalDisk):
         if self._stores.exists():
             self._note_names(self._stores)
         self.changed(self._stores)
+
+    def image(self):
+        """Return all folders and files, and what is durable of them, by their paths within the node's folder."""
+        root = self._stores.parent
+        files = {path: path.read_bytes() if path.is_file() else None for path in sorted(root.rglob("*"))}
+        parts = files, *deepcopy((self._inodes, self._durable_names))
+        return [{path.relative_to(root): each for path, each in part.items()} for part in parts]
+
+    def replaced_by(self, image):
+        """Wipe this disk, and return a new one in its folder that holds an `image` of any disk."""
+        self.wipe()
+        disk, root = PowerCutDisk(self._stores), self._stores.parent
+        root.mkdir(parents=True)
+        parts = [{root / path: each for path, each in part.items()} for part in deepcopy(image)]
+        files, disk._inodes, disk._durable_names = parts
+        for path, content in files.items():
+            if content is None:
+                path.mkdir()
+            else:
+                path.write_bytes(content)
+        return disk
 
     def wipe(self):
         shutil.rmtree(self._stores.parent, ignore_errors=True)

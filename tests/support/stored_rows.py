@@ -52,3 +52,8 @@ def damaged_rows(store):
         walk.end()
     assert walk.found.damaged_rows or walk.found.sum == store.row_sum()
     return walk.found.damaged_rows
+
+
+def overwrite(store, key, value):
+    """Change or delete a stored row behind the back of the row sum and the tallies."""
+    store._environment.write(lambda writing: writing.delete(key) if value is None else writing.put(key, value), list)

@@ -15,8 +15,8 @@ from trizone.dynamo import codec
 from trizone.dynamo.change import encode_change
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.large_stores import LargeStores
+from trizone.storagenode.storage.lmdb_store import memory_store
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
-from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.store import Applied, WriteBatch
 
 pytestmark = pytest.mark.extended
@@ -66,7 +66,7 @@ def check_reads(store, rows):
 @examples(60)
 @given(steps, st.booleans(), st.booleans())
 def test_a_store_with_rows_of_all_forms_equals_a_dict(steps, encrypts, deflates):
-    rows, deflated, model = {}, set(), MemoryStore()
+    rows, deflated, model = {}, set(), memory_store()
     with tempfile.TemporaryDirectory() as folder:
         stores = LmdbStores(LocalDisk(), f"{folder}/partitions", f"{folder}/trash", lambda: 0.0)
         stores.large = LargeStores(1, lambda: deflates)

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 import msgspec
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -18,8 +19,7 @@ from trizone.dynamo.values import AttributeValue, load
 from trizone.replication.messages import Entry
 from trizone.storagenode.state.partition import Answer, PartitionMachine, Propose
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.lmdb_store import LmdbStore
-from trizone.storagenode.storage.memory_store import MemoryStore
+from trizone.storagenode.storage.lmdb_store import LmdbStore, memory_store
 from trizone.storagenode.storage.store import Store, WriteBatch
 
 type Write = tuple[str, str, int, dict[str, AttributeValue], bool]
@@ -46,7 +46,7 @@ def stores() -> Iterator[tuple[Store, Store]]:
     with tempfile.TemporaryDirectory() as folder:
         lmdb = LmdbStore(folder, 1, 1)
         try:
-            yield lmdb, MemoryStore()
+            yield lmdb, memory_store()
         finally:
             lmdb.close()
 
@@ -103,9 +103,10 @@ def follow(store: Store, log: list[Entry], group: int) -> None:
         PartitionMachine(store).apply(log[at : at + group])
 
 
-def test_the_checker_notices() -> None:
-    """Rows missing, too many or stale, wrong sizes and wrong counts."""
-    store = MemoryStore()
+def test_the_checker_notices(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Rows missing, too many or stale, wrong sizes and wrong counts, without the help of the store's own checks."""
+    monkeypatch.setattr("trizone.storagenode.storage.lmdb_store.verify_row", lambda _key, _value: None)
+    store = memory_store()
     leader = Leader(store, INDEXED)
     leader.put(item("p", 1, a={"S": "x"}, b={"N": "1"}))
     leader.put(item("p", 2, a={"S": "y"}))
@@ -122,7 +123,7 @@ def test_the_checker_notices() -> None:
         WriteBatch(msgspec.structs.replace(good, indexes=())),
     ]
     for damage in damages:
-        repaired = MemoryStore()
+        repaired = memory_store()
         follow(repaired, leader.log, 1)
         assert list(index_differences(repaired, INDEXED)) == []
         repaired.write(damage)

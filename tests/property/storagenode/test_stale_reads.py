@@ -4,9 +4,10 @@ from random import Random
 
 import pytest
 
+from tests.support.opaque_rows import opaque_rows  # noqa: F401
 from trizone.storagenode.state import stale_reads
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.memory_store import MemoryStore
+from trizone.storagenode.storage.lmdb_store import memory_store
 from trizone.storagenode.storage.store import WriteBatch
 
 KEYS = [bytes([number]) * 20 for number in range(1, 9)]
@@ -14,7 +15,7 @@ KEYS = [bytes([number]) * 20 for number in range(1, 9)]
 
 @pytest.mark.parametrize("seed", range(5))
 def test_the_view_equals_a_lagging_store(seed):
-    dice, store, lagging, batches, lag = Random(seed), MemoryStore(), MemoryStore(), [], seed
+    dice, store, lagging, batches, lag = Random(seed), memory_store(), memory_store(), [], seed
     history = stale_reads.RowHistory(store)
 
     def changes():
@@ -36,7 +37,7 @@ def test_the_view_equals_a_lagging_store(seed):
 
 def test_a_full_history_shows_its_oldest_batch_early(monkeypatch):
     monkeypatch.setattr(stale_reads, "HISTORY_BYTES_MAX", 7.5 * stale_reads.ROW_OVERHEAD_BYTES)
-    store = MemoryStore()
+    store = memory_store()
     history = stale_reads.RowHistory(store)
     for now, keys in enumerate((KEYS[:4], KEYS[4:])):
         batch = WriteBatch(items=dict.fromkeys(keys, bytes(40)))

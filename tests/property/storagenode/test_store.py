@@ -12,8 +12,7 @@ from hypothesis import strategies as st
 from tests.support.opaque_rows import opaque_rows  # noqa: F401
 from tests.support.tiers import examples
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.lmdb_store import LmdbStore
-from trizone.storagenode.storage.memory_store import MemoryStore
+from trizone.storagenode.storage.lmdb_store import LmdbStore, memory_store
 from trizone.storagenode.storage.store import SCHEMA, Applied, OperationIdRow, Store, WriteBatch
 
 pytestmark = pytest.mark.extended
@@ -32,7 +31,7 @@ ranges = st.lists(st.tuples(short_keys, short_keys, st.booleans(), st.integers(0
 @contextmanager
 def both_stores() -> Iterator[tuple[Store, Store]]:
     with tempfile.TemporaryDirectory() as folder:
-        lmdb, memory = LmdbStore(folder, 1, 1), MemoryStore()
+        lmdb, memory = LmdbStore(folder, 1, 1), memory_store()
         try:
             yield lmdb, memory
         finally:

@@ -20,7 +20,7 @@ from trizone.storagenode.state.changes.streams import begin, read_slice, stream_
 from trizone.storagenode.state.commands.indexes import encode_read
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.writes.decisions import Propose
-from trizone.storagenode.storage.memory_store import MemoryStore
+from trizone.storagenode.storage.lmdb_store import memory_store
 
 STEPS = 200
 RECORD = storage_pb2.StreamRecord
@@ -32,7 +32,7 @@ class Replica:
     """One that applies the agreed log at a pace of its own, and may be asked as a leader is."""
 
     def __init__(self) -> None:
-        self.store = MemoryStore()
+        self.store = memory_store()
         self.partition = PartitionMachine(self.store)
 
     def apply(self, log: list[Entry], position: int) -> None:

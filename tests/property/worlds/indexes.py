@@ -38,7 +38,7 @@ from trizone.storagenode.state.changes import slices as change_slices
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.writes.decisions import Propose
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.memory_store import MemoryStore
+from trizone.storagenode.storage.lmdb_store import LmdbStore, memory_store
 from trizone.storagenode.storage.store import WriteBatch
 
 BASE, ROWS = 1, 2
@@ -85,10 +85,10 @@ TOPOLOGY = Topology().with_update(
 class History:
     """A partition's first state, and the entries that follow it."""
 
-    first_state: Callable[[], MemoryStore] = MemoryStore
+    first_state: Callable[[], LmdbStore] = memory_store
     entries: tuple[Entry, ...] = ()
 
-    def replay(self) -> MemoryStore:
+    def replay(self) -> LmdbStore:
         """Return a new store that has applied all of it."""
         store = self.first_state()
         if self.entries:

@@ -54,7 +54,9 @@ class World:
 
     def __init__(self, auto_admins):
         settings = {**Shape().settings, "archive_backlog_bytes": 20_000, "log_keep_seconds": 1.0}
-        self.cluster = SimulatedCluster(1, None, routers=1, shape=Shape(auto_admins=auto_admins, settings=settings))
+        self.cluster = SimulatedCluster(
+            1, small_stores=True, routers=1, shape=Shape(auto_admins=auto_admins, settings=settings)
+        )
         self.client = SimulatedClient(self.cluster, "client")
         self.store = self.cluster.storage.archive
         self.clock = SimulatedClock()

@@ -10,6 +10,7 @@ from tests.simulation.archive.load_steps import COUNT, back_up, call, fill, node
 from tests.simulation.checkers.global_indexes import unfinished_indexes, wrong_indexes
 from tests.simulation.faults.sickness import busiest, slow_disk
 from tests.simulation.harness.seeds import for_seed, fresh_seeds
+from tests.simulation.harness.stores import damage_row
 from tests.simulation.scenarios.loads import draw_loads, run_loads, small_blocks
 from tests.simulation.sick.stories import TABLE, run
 from tests.support.mutants.patches import nothing_async, replaced
@@ -61,7 +62,7 @@ def test_a_store_that_loses_a_loaded_row_is_noticed_before_it_serves(kind):
         if not harmed and hosted.replica.role == "follower":
             hosted.applying.flush()
             key, _ = next(hosted.store.scan(b"", b""))
-            hosted.store._put(layout.ITEM + key, None)
+            damage_row(hosted.store, layout.ITEM + key, None)
             harmed.append(hosted)
         await check(checks, hosted)
         assert hosted not in harmed or not hosted.health.serves

@@ -170,7 +170,9 @@ class World(Site):
 
 def run(story, *, auto_admins=1, partitions=2):
     async def whole():
-        world = World(SimulatedCluster(1, None, shape=Shape(partitions=partitions, auto_admins=auto_admins)))
+        world = World(
+            SimulatedCluster(1, small_stores=True, shape=Shape(partitions=partitions, auto_admins=auto_admins))
+        )
         try:
             await world.start()
             await story(world)

@@ -15,7 +15,7 @@ from trizone.cluster.archive.encoding import ArchiveKeyError
 from trizone.cluster.archive.folder import TableFolder
 
 CALM = BackupsPlan(
-    seconds=5, weights={"hand over": 1}, in_memory=True, shape=Shape(partitions=1, split_pause=(0.5, 1.5))
+    seconds=5, weights={"hand over": 1}, small_stores=True, shape=Shape(partitions=1, split_pause=(0.5, 1.5))
 )
 _take = ChangeCopy._take
 

@@ -51,7 +51,7 @@ class World:
     """A cluster with two routers, and a slow bucket with `LINES` in twenty files."""
 
     def __init__(self, seed, auto_admins):
-        self.cluster = SimulatedCluster(seed, None, auto_admins=auto_admins)
+        self.cluster = SimulatedCluster(seed, small_stores=True, auto_admins=auto_admins)
         self.client = SimulatedClient(self.cluster, "client")
         self.bucket = self.cluster.storage.buckets["bucket"]
         self.bucket.objects = {f"in/{at:03}": b"\n".join(LINES[at : at + 20]) for at in range(0, COUNT, 20)}

@@ -30,12 +30,9 @@ def plain_copies(member: NodeMember) -> Iterator[str]:
         with closing(member.disk.open(path)) as file:
             if shows_item(file.read_at(0, file.size())):
                 yield f"{member.name} shows an item in {path}"
-    for real in sorted(member.folder.rglob("*")) if member.folder is not None else ():
+    for real in sorted(member.folder.rglob("*")):
         if real.is_file() and shows_item(real.read_bytes()):
             yield f"{member.name} shows an item in {real.parent.name}/{real.name}"
-    for ids, store in member.memory_stores._stores.items():
-        if any(MARKER in value for value in store._rows.values()):
-            yield f"{member.name} shows an item in the store {ids}"
 
 
 def plain_objects(objects: Mapping[str, bytes]) -> list[str]:

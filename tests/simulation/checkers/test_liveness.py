@@ -21,7 +21,7 @@ def violations_after(harm):
     """Return the violations of a cluster with two routers and two partitions, without the replicas' states."""
 
     async def main():
-        cluster = SimulatedCluster(1, None)
+        cluster = SimulatedCluster(1, small_stores=True)
         await started(cluster)
         await make_table(SimulatedClient(cluster, "client"), table_definition())
         await harm(cluster)

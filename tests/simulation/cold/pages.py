@@ -19,7 +19,6 @@ from trizone.storagenode.core.store_errors import StoreError
 from trizone.storagenode.seams import Seams
 from trizone.storagenode.storage import lmdb_environment
 from trizone.storagenode.storage.memory_environment import MemoryEnvironment
-from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.paging import probe
 from trizone.storagenode.storage.paging.fetcher import FAULTS_MIN
 from trizone.storagenode.storage.paging.lookups import EvictablePages
@@ -96,8 +95,7 @@ def cold_pages(coldness):
         patches.enter_context(patch.object(cluster, "Seams", seams))
         patches.enter_context(patch.object(lmdb_environment, "FilePages", lambda *_: ColdPages(coldness)))
         patches.enter_context(patch.object(probe._log, "debug", _report_bug))
-        for owner in (MemoryStore, MemoryEnvironment):
-            pages = cached_property(lambda _: ColdPages(coldness))
-            pages.__set_name__(owner, "pages")
-            patches.enter_context(patch.object(owner, "pages", pages))
+        pages = cached_property(lambda _: ColdPages(coldness))
+        pages.__set_name__(MemoryEnvironment, "pages")
+        patches.enter_context(patch.object(MemoryEnvironment, "pages", pages))
         yield coldness

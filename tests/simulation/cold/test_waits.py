@@ -41,7 +41,7 @@ def cold_story(story):
             world.check()
 
         with cold_pages(Coldness(kept_s=100)) as coldness:
-            run(1, whole, in_memory=True)
+            run(1, whole)
 
     del test.__wrapped__
     return test

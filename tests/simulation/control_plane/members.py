@@ -18,7 +18,7 @@ class AutoAdmins:
     """A cluster with three members of auto-admin, and a client that makes tables."""
 
     def __init__(self, seed: int) -> None:
-        self.cluster = SimulatedCluster(seed, None, routers=1, shape=Shape(partitions=1), auto_admins=3)
+        self.cluster = SimulatedCluster(seed, small_stores=True, routers=1, shape=Shape(partitions=1), auto_admins=3)
         self.client = SimulatedClient(self.cluster, "client")
         self.random = self.cluster.random("auto-admins")
         self.made: list[str] = []

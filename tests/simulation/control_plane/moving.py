@@ -1,7 +1,6 @@
 """A simulated cluster whose replicas move, and what its tests look for."""
 
 from collections.abc import Callable, Coroutine
-from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
@@ -9,7 +8,8 @@ from msgspec.structs import replace
 
 from tests.simulation.harness.cluster import CLUSTER_ID
 from tests.simulation.harness.noticed import noticed_errors
-from tests.simulation.harness.snapshot_cluster import SnapshotCluster, folder_for
+from tests.simulation.harness.snapshot_cluster import SMALL_STORES, SnapshotCluster
+from tests.support.scratch import scratch_space
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.waiting import until
 from trizone.cluster.wire import admin_pb2
@@ -22,8 +22,8 @@ REPLACE_SECONDS = 5.0
 class MovingCluster(SnapshotCluster):
     """A cluster with a node to spare in some zones."""
 
-    def __init__(self, seed: int, folder: Path | None, zones: tuple[int, ...], **settings: Any) -> None:
-        super().__init__(seed, folder, 3, zones, **settings)
+    def __init__(self, seed: int, zones: tuple[int, ...], **settings: Any) -> None:
+        super().__init__(seed, 3, zones, **SMALL_STORES | settings)
         for member in self.cluster.auto_admins:
             member._settings = replace(member._settings, replace_after=REPLACE_SECONDS)
 
@@ -72,8 +72,8 @@ def run(
     zones: tuple[int, ...], story: Callable[[MovingCluster], Coroutine[Any, Any, None]], *, seed: int, **settings: Any
 ) -> None:
     """Run a story in virtual time."""
-    with folder_for(in_memory=True) as folder, patch("os.getpid", return_value=1), noticed_errors():
-        made = MovingCluster(seed, folder, zones, **settings)
+    with scratch_space(), patch("os.getpid", return_value=1), noticed_errors():
+        made = MovingCluster(seed, zones, **settings)
 
         async def main() -> None:
             await made.start()

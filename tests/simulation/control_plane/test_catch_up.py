@@ -43,7 +43,7 @@ def test_a_node_is_in_sync_only_with_the_writes_that_it_missed(source):
         assert await world.put(1)
         await world.check_items()
 
-    run(1, story, in_memory=True)
+    run(1, story)
 
 
 def test_a_cold_start_needs_a_majority_and_no_auto_admin():
@@ -60,7 +60,7 @@ def test_a_cold_start_needs_a_majority_and_no_auto_admin():
         await second.crash()
         assert await until(lambda: not synced(first), 5)
 
-    run(1, story, in_memory=True)
+    run(1, story)
 
 
 def test_nodes_stay_in_sync_under_load():
@@ -72,7 +72,7 @@ def test_nodes_stay_in_sync_under_load():
             assert all(map(synced, world.cluster.nodes))
             await asyncio.sleep(0.002)
 
-    run(1, story, in_memory=True)
+    run(1, story)
 
 
 def test_an_auto_admin_without_a_leader_is_not_in_sync():

@@ -53,4 +53,4 @@ def test_a_full_disk_delays_a_change_and_is_not_logged_as_a_bug(change):
         await world.settle()
         world.check()
 
-    run(1, story, in_memory=True)
+    run(1, story)

@@ -34,7 +34,7 @@ def test_a_new_role_is_reported_at_once_and_new_items_with_the_next_scan():
         )
 
     with patch.object(replica_reports, "SCAN_ALWAYS_MAX", 0):
-        run(1, story, partitions=6, in_memory=True)
+        run(1, story, partitions=6)
 
 
 @pytest.mark.slow
@@ -71,4 +71,4 @@ def test_the_catalog_copy_encodes_only_what_changed():
         assert encoded.call_count == 1
         assert common_pb2.CatalogUpdate.FromString(copy) == convert.update_to_wire(new.full())
 
-    run(1, story, partitions=6, in_memory=True)
+    run(1, story, partitions=6)

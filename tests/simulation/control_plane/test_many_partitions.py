@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from bench.harness.requests import create_table
 from tests.simulation.checkers.replicas import all_served
 from tests.simulation.harness.leases import Leases
-from tests.simulation.harness.snapshot_cluster import run
+from tests.simulation.harness.snapshot_cluster import SMALL_STORES, run
 from tests.support.simulated.process import current_process
 from tests.support.waiting import until
 from trizone.replication.effects import NOTHING
@@ -110,7 +110,7 @@ def test_leaders_return_after_a_stall_a_death_and_a_restart(tables, partitions, 
         assert cluster.failures == []
         assert leases.wrong == []
 
-    run(1, story, partitions=partitions, in_memory=True, **ROOMY_LOG)
+    run(1, story, partitions=partitions, **ROOMY_LOG)
 
 
 @pytest.mark.parametrize("seconds", [0.7, 1.5, 10.0])
@@ -123,7 +123,7 @@ def test_a_stall_of_all_nodes_causes_no_election(seconds):
         assert epochs(made.cluster) == before
         assert all_served(made.cluster)
 
-    run(2, story, partitions=6, in_memory=True)
+    run(2, story, partitions=6, **SMALL_STORES)
 
 
 def test_leaders_are_elected_when_votes_take_longer_than_the_timeout():
@@ -134,7 +134,7 @@ def test_leaders_are_elected_when_votes_take_longer_than_the_timeout():
         await max(made.cluster.nodes, key=led_by).crash()
         await recovers(made.cluster, 20.0)
 
-    run(3, story, partitions=6, in_memory=True)
+    run(3, story, partitions=6)
 
 
 def test_a_node_that_stops_cleanly_hands_over_more_leaders_than_one_window():
@@ -148,4 +148,4 @@ def test_a_node_that_stops_cleanly_hands_over_more_leaders_than_one_window():
             assert await until(lambda: leader.down, 0.3)
         await recovers(made.cluster, 0.25)  # sooner than any election timeout
 
-    run(4, story, partitions=18, in_memory=True)
+    run(4, story, partitions=18, **SMALL_STORES)

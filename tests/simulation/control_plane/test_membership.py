@@ -1,7 +1,6 @@
 """Replicas move between nodes of a simulated cluster: planned by its auto-admin, led by its nodes, under writes."""
 
 import asyncio
-from copy import deepcopy
 
 import pytest
 
@@ -14,6 +13,7 @@ from tests.simulation.control_plane.moving import (
     serves,
 )
 from tests.simulation.faults.lost_writes import roll_back
+from tests.simulation.harness.copies import DiskImage
 from tests.support.waiting import until
 from trizone.cluster.wire import admin_pb2
 
@@ -105,7 +105,7 @@ def test_a_log_replica_that_has_forgotten_writes_does_not_vote() -> None:
         assert await until(lambda: bool(log_replicas(made)), 30.0, 0.001), made.told()
         stand_in = log_replicas(made)[0]
         victim = next(member for member in made.cluster.nodes if stand_in in member.hosted_all())
-        older = deepcopy(victim.disk)
+        older = DiskImage(victim)
         await made.write(20)
         await victim.crash()
         roll_back(victim, older)

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from tests.simulation.harness.replicas import leader, replica
-from tests.simulation.harness.snapshot_cluster import run
+from tests.simulation.harness.snapshot_cluster import SMALL_STORES, run
 from tests.support.waiting import until
 from trizone.storagenode.replicas.elections import LEAD_BEFORE_HAND_OVER_S
 
@@ -45,4 +45,4 @@ def test_a_leader_keeps_serving_when_its_preferred_successor_falls_silent(seed, 
         await silence(world, preferred)
         assert not await until(lambda: not hosted.serving, 3)
 
-    run(seed, story, in_memory=True)
+    run(seed, story, **SMALL_STORES)

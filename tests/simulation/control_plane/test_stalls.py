@@ -74,4 +74,4 @@ def test_a_router_is_isolated_only_while_no_node_answers(failure):
         cluster.start()
         assert not await check(4)
 
-    run(1, story, in_memory=True)
+    run(1, story)

@@ -113,7 +113,7 @@ def test_tables_indexes_transactions_restores_imports_and_splits_work_on_two_zon
         assert [(await call(world, "Scan", **each))["Count"] for each in scans] == [20, 20, 1]
         await whole_again(world)
 
-    run(1, story, partitions=2, in_memory=True)
+    run(1, story, partitions=2)
 
 
 @pytest.mark.parametrize("seed", SEEDS)

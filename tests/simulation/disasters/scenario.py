@@ -5,15 +5,14 @@ cluster, and processes may die while it does.
 """
 
 import asyncio
-import tempfile
 from collections import Counter
 from dataclasses import dataclass
-from pathlib import Path
 from random import Random
 
 from tests.simulation.disasters.site import tell
 from tests.simulation.harness.shape import REPLACE_SECONDS, SEGMENT_BYTES, TRIMMING
-from tests.simulation.scenarios.scenario import Outcome, Tally, fast_folder
+from tests.simulation.scenarios.scenario import Outcome, Tally
+from tests.support.scratch import scratch_space
 
 ITEMS = 30
 TABLES_MAX = 3
@@ -27,7 +26,7 @@ class DisasterPlan:
     auto_admins: int
     offline: bool
     seconds: float = 5.0
-    in_memory: bool = True
+    small_stores: bool = True
     encrypted: bool = False
 
 
@@ -36,21 +35,23 @@ def draw_disaster(seed):
     offline = random.random() < 0.25
     zones = (1, 1, 1) if offline else random.choice(((1, 1, 1), (1, 1, 1), (2, 1, 1), (2, 2, 1), (3, 1, 1)))
     auto_admins = 1 if offline else random.choice((1, 3))
-    return DisasterPlan(zones, auto_admins, offline, in_memory=random.random() < 0.75, encrypted=random.random() < 0.2)
+    return DisasterPlan(
+        zones, auto_admins, offline, small_stores=random.random() < 0.75, encrypted=random.random() < 0.2
+    )
 
 
 def run_disaster(seed, plan):
     run = _Run(seed, plan)
     random, violations = run.random, []
     settings = random.choice(({"log_segment_bytes": SEGMENT_BYTES}, {**TRIMMING, "log_keep_seconds": 0.5}))
-    with tempfile.TemporaryDirectory(prefix="trizone-simulation-", dir=fast_folder()) as folder:
+    with scratch_space():
         try:
             tell(
                 run.story,
                 seed,
                 skewed=random.random() < 0.5,
                 encrypted=plan.encrypted,
-                folder=None if plan.in_memory else Path(folder),
+                small_stores=plan.small_stores,
                 zones=plan.zones,
                 auto_admins=plan.auto_admins,
                 partitions=random.choice((1, 2)),

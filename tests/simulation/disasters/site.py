@@ -243,11 +243,11 @@ def _version(item):
     return item["id"]["S"], int(item["n"]["N"])
 
 
-def tell(story, seed=1, *, skewed=False, encrypted=False, folder=None, **shape):
-    """Run `story` on a cluster that has the table `TABLE`. Stores are in memory, or in `folder`."""
+def tell(story, seed=1, *, skewed=False, encrypted=False, small_stores=True, **shape):
+    """Run `story` on a cluster that has the table `TABLE`."""
 
     async def whole():
-        cluster = SimulatedCluster(seed, folder, routers=1, shape=Shape(**{"partitions": 1} | shape))
+        cluster = SimulatedCluster(seed, small_stores=small_stores, routers=1, shape=Shape(**{"partitions": 1} | shape))
         cluster.keys.configured = encrypted
         for member in () if skewed else cluster.members:  # two zones with different clocks close no shard
             member.clock = SimulatedClock()

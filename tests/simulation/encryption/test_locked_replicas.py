@@ -217,7 +217,7 @@ def test_children_without_a_state_do_not_pin_the_log_and_the_remedies_work(remed
         assert await made.put(40)
         assert remedy != "enable the key" or "Item" in (await get(made, "late")).body
 
-    run(1, story, in_memory=True, expected_errors=("has lost its state",))
+    run(1, story, expected_errors=("has lost its state",))
 
 
 @pytest.mark.parametrize("kind", [layout.meta_key(b""), layout.ITEM], ids=["as it locks", "once it has its keys"])

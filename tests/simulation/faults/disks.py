@@ -125,7 +125,7 @@ async def flipped_bit_in_a_row(storm: Storm) -> None:
     node = unlucky_node(storm)
     if node is None:
         return
-    stores = [hosted.store for hosted in node.hosted_all() if isinstance(hosted.store, LmdbStore) and not hosted.locked]
+    stores = [hosted.store for hosted in node.hosted_all() if not (hosted.replica.log_only or hosted.locked)]
     if not stores:
         return
     with suppress(StoreBroken, lmdb.Error):  # another fault has made it unreadable

@@ -1,7 +1,6 @@
 """The disk of a stopped node loses its newest writes."""
 
 from tests.support.damage.logs import FRAME_DAMAGES, damaged_frame
-from tests.support.simulated.stores import MemoryStores
 from trizone.cluster.runtime.files import read_file
 
 LOSSES = [f"{frame}: {how}" for frame in ("last frame", "earlier frame") for how in FRAME_DAMAGES]
@@ -18,6 +17,7 @@ def damage_newest_segment(member, damage, random):
     member.log_is_damaged = True
 
 
-def roll_back(member, disk):
-    member.disk, member.memory_stores, member.log_is_damaged = disk, MemoryStores(), True
+def roll_back(member, image):
+    image.put_on(member)
+    member.log_is_damaged = True
     member.lose_power()

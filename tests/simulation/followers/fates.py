@@ -93,7 +93,7 @@ class TwoZonesLost:
     async def _move_to_new_node(self, partitions):
         """Replace the survivor's replicas of these partitions by ones on a second node in its zone."""
         cluster = self.cluster
-        added = NodeMember(cluster, f"{self.survivor.name}2", self.survivor.zone, None, cluster.shape.settings)
+        added = NodeMember(cluster, f"{self.survivor.name}2", self.survivor.zone)
         added.clock = self.survivor.clock
         cluster.nodes.append(added)
         added.start()

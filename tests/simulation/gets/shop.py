@@ -78,7 +78,7 @@ def run(story, *, auth="off", partitions=2, **admin_settings):
     """Return the result of `story(shop)`. No process may fail or log an error, and the router must keep nothing."""
 
     async def whole():
-        cluster = SimulatedCluster(1, None, routers=1, shape=Shape(partitions=partitions))
+        cluster = SimulatedCluster(1, small_stores=True, routers=1, shape=Shape(partitions=partitions))
         cluster.auto_admins[0].configure(**admin_settings)
         cluster.routers[0].configure(auth=auth, faults="on")
         controller = FaultController(CLUSTER_ID, cluster.auto_admins[0].clock, _no_node_stops)

@@ -1,70 +1,48 @@
-"""Stores that take space on the simulated disk. Rows live in memory; folders and trash are the product's own."""
+"""Lets a node's LMDB files take space on its simulated disk."""
 
-from contextlib import closing
+import os
+from contextlib import suppress
 
-from tests.support.simulated.stores import MemoryRestoration
+from tests.simulation.harness.stores import WatchedStores
 from trizone.storagenode.core.store_errors import StoreFull
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.lmdb_stores import LmdbStores
-from trizone.storagenode.storage.memory_store import MemoryStore
-
-EMPTY_BYTES = 8192
 
 
-class ChargedStore(MemoryStore):
-    """Every write lengthens its file, as in an LMDB environment without free pages."""
+def charge_stores(member):
+    """From its next life on, the node's stores count against the disk's capacity, and its faults strike their growth.
 
-    def __init__(self, disk, path):
-        super().__init__()
-        self._disk, self._file = disk, f"{path}/data.mdb"
-        self.charge(EMPTY_BYTES)
+    Every write needs room for its rows, as in an LMDB environment without free pages.
+    """
+    disk, own_bytes = member.disk, member.disk._used
 
-    def charge(self, size):
-        with closing(self._disk.open(self._file, create=True)) as file:
-            file.allocate(file.size() + size)
+    def claim(path, size):
+        if disk.fault is not None and (error := disk.fault("allocate", str(path))) is not None:
+            raise error
+        disk.claim(size)
 
-    def write(self, batch):
-        try:
-            self.charge(sum(len(key) + len(value or b"") for key, value in layout.rows(batch)))
-        except OSError as error:
-            raise StoreFull(str(error)) from error
-        super().write(batch)
+    class ChargedStores(WatchedStores):
+        def _watched(self, store, partition, replica):
+            write = store.write
 
+            def charged(batch):
+                try:
+                    claim(self._path(partition, replica), sum(len(k) + len(v or b"") for k, v in layout.rows(batch)))
+                except OSError as error:
+                    raise StoreFull(str(error)) from error
+                write(batch)
 
-class ChargedRestoration(MemoryRestoration):
-    def __init__(self, store):
-        super().__init__()
-        self._charge = store.charge
+            store.write = charged
+            return super()._watched(store, partition, replica)
 
-    def open(self):
-        self._charge(len(self._data))
-        return super().open()
-
-    def open_empty(self):
-        self._charge(EMPTY_BYTES)
-        return super().open_empty()
+    disk._used = lambda: own_bytes() + _bytes_in(member.folder)
+    member.store_disk.before_growth = claim
+    member.stores_class = ChargedStores
 
 
-class ChargedStores(LmdbStores):
-    def __init__(self, disk, wall):
-        super().__init__(disk, "data/partitions", "data/trash", wall)
-        self._stores = {}
-
-    def open(self, partition, replica):
-        path = self._path(partition, replica)
-        if not self._disk.exists(path):
-            self._stores.pop(path, None)
-            self._disk.make_directory(path)
-        if path not in self._stores:
-            self._stores[path] = ChargedStore(self._disk, path)
-        return self._stores[path]
-
-    def begin(self, partition, replica):
-        """As `open`."""
-        return self.open(partition, replica)
-
-    def restore(self, partition, replica):
-        return ChargedRestoration(self.open(partition, replica))
-
-    def stage(self, _partition, _replica):
-        return MemoryRestoration()
+def _bytes_in(folder):
+    size = 0
+    for at, _, names in os.walk(folder):
+        for name in names:
+            with suppress(FileNotFoundError):
+                size += os.stat(f"{at}/{name}").st_size
+    return size

@@ -1,18 +1,17 @@
 """A whole cluster in one thread: the real storage nodes, auto-admin and routers over simulated machines.
 
-Each member lives on a machine of its own, which keeps its disk over the lives of its process. LMDB is real, in a folder
-that should be on a tmpfs.
+Each member lives on a machine of its own, which keeps its disk over the lives of its process. LMDB is real, in a
+scratch folder.
 """
 
 import asyncio
 import errno
 from abc import ABC, abstractmethod
 from collections import Counter
-from collections.abc import Callable, Coroutine, Mapping
+from collections.abc import Callable, Coroutine
 from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import partial
-from pathlib import Path
 from random import Random
 from typing import Any
 
@@ -26,12 +25,12 @@ from tests.simulation.harness.shape import Shape
 from tests.simulation.harness.stores import OFTEN, WatchedStores, large_store_bytes
 from tests.simulation.harness.trace import Trace
 from tests.support.power_cuts import PowerCutDisk
+from tests.support.scratch import scratch_folder
 from tests.support.simulated.disk import SimulatedDisk
 from tests.support.simulated.loop_guard import fail_at_teardown
 from tests.support.simulated.machine import CutShort, SeededRandom, SimulatedClock, SimulatedExecutor, Slowness
 from tests.support.simulated.objects import MemoryObjectStorage
 from tests.support.simulated.process import Process, current_process
-from tests.support.simulated.stores import MemoryStores
 from tests.support.waiting import until
 from trizone.api.http.messages import HttpRequest, HttpResponse, Respond
 from trizone.autoadmin.consensus.state import MemoryState
@@ -48,7 +47,7 @@ from trizone.storagenode.core.log_errors import LogError, LogFull
 from trizone.storagenode.node import Seams, StorageNode
 from trizone.storagenode.replicas.error_log import tell_tests
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.storage.store import StoreError, Stores
+from trizone.storagenode.storage.store import StoreError
 
 CLUSTER_ID = "simulated"
 REGION = "us-east-1"
@@ -149,18 +148,16 @@ class Member(ABC):
 class NodeMember(Member):
     """A storage node."""
 
-    def __init__(
-        self, cluster: SimulatedCluster, name: str, zone: str, folder: Path | None, settings: Mapping[str, Any]
-    ) -> None:
+    def __init__(self, cluster: SimulatedCluster, name: str, zone: str) -> None:
         super().__init__(cluster, name)
         self.zone = zone
         self.disk = SimulatedDisk()
         self.node: StorageNode | None = None
         self.executors: list[SimulatedExecutor] = []
         self.log_slowness, self.store_slowness = Slowness(), Slowness()
-        self.folder = folder
-        self.memory_stores = MemoryStores()
-        self.store_disk = None if folder is None else PowerCutDisk(folder / "partitions")
+        self.folder = cluster.folder / name
+        self.store_disk = PowerCutDisk(self.folder / "partitions")
+        self.stores_class = WatchedStores
         self.durability: Durability | None = None
         self.closed_cleanly = False
         self.disk_fails = False
@@ -175,6 +172,7 @@ class NodeMember(Member):
         """What the kernel would close at the end of this life."""
         self.met_quota = False
         """Whether a write of this life has failed for lack of space, although the disk has some."""
+        sizes = {} if cluster.small_stores else {"large_store_bytes": large_store_bytes(cluster.seed)}
         self._settings = StorageNodeSettings(
             cluster_id=CLUSTER_ID,
             region=cluster.place.region,
@@ -183,7 +181,7 @@ class NodeMember(Member):
             data="data",
             listen=f"{name}:{NODE_PORT}",
             auto_admins=cluster.auto_admin_addresses,
-            **{"large_store_bytes": large_store_bytes(cluster.seed), **settings},
+            **{**sizes, **cluster.shape.settings},
         )
 
     def _begin(self, process: Process, transport: SimulatedTransport) -> None:
@@ -212,7 +210,7 @@ class NodeMember(Member):
 
     def watch_disks(self) -> None:
         """Check that the disks alone can rebuild all replicas. Other disks, or a damaged log, begin a new check."""
-        if self.store_disk is None or self._settings.ephemeral:
+        if self._settings.ephemeral:
             return
         if self.durability is None or self.log_is_damaged or not self.durability.watches(self.disk, self.store_disk):
             self.durability = Durability(self.disk, self.store_disk, self.folder / "partitions", self._lacks_base)
@@ -250,13 +248,8 @@ class NodeMember(Member):
             return True  # it was to stop, and has discarded a store that it could not sync
         return self.disk_fails and isinstance(error, OSError | LogError | StoreError)
 
-    def _stores(self) -> Stores:
-        if self.folder is None:
-            return self.memory_stores
-        return self._watched_stores()
-
-    def _watched_stores(self) -> WatchedStores:
-        stores = WatchedStores(
+    def _stores(self) -> WatchedStores:
+        stores = self.stores_class(
             self.store_disk, f"{self.folder}/partitions", f"{self.folder}/trash", self.agreed_clock.wall
         )
         stores.may_be_damaged = lambda: self.stores_are_damaged
@@ -367,15 +360,10 @@ class NodeMember(Member):
     def lose_power(self) -> None:
         """The machine, on which nothing runs any more, loses what was not synced."""
         self.disk.crash(self._random)
-        if self.folder is not None:
-            self.store_disk.cut_power(self._random)
-        elif self._random.random() < 0.5:  # else it is left as it is: nobody may trust it
-            self._forget_stores()
+        self.store_disk.cut_power(self._random)
 
     def _forget_stores(self) -> None:
-        self.memory_stores = MemoryStores()
-        if self.folder is not None:
-            self.store_disk.wipe()
+        self.store_disk.wipe()
 
 
 def _fail_run(process: Process, error: Exception) -> None:
@@ -502,14 +490,15 @@ def auto_admin_names(count: int, prefix: str = "") -> list[str]:
 
 
 class SimulatedCluster:
-    """All members, their network and their trace. `folder`: where LMDB lives; None: stores in memory. `silence`: after
-    so many seconds routers give up on a node that says nothing. `network`: one that several clusters share."""
+    """All members, their network and their trace. `silence`: after so many seconds routers give up on a node that says
+    nothing. `network`: one that several clusters share. `small_stores`: stores become large only at the product's
+    default size, and not at the seed's `large_store_bytes`."""
 
     def __init__(
         self,
         seed: int,
-        folder: Path | None,
         *,
+        small_stores: bool = False,
         routers: int = 2,
         shape: Shape | None = None,
         silence: float = 0.5,
@@ -517,7 +506,8 @@ class SimulatedCluster:
         place: Place = Place(),
         network: SimulatedNetwork | None = None,
     ) -> None:
-        self.seed = seed
+        self.seed, self.small_stores = seed, small_stores
+        self.folder = scratch_folder()
         self.storage = MemoryObjectStorage("bucket")
         self.place = place
         self.shape = shape or Shape()
@@ -542,10 +532,7 @@ class SimulatedCluster:
         self.auto_admin_addresses = tuple(f"{name}:{AUTO_ADMIN_PORT}" for name in names)
         self.node_addresses = tuple(f"{name}:{NODE_PORT}" for name, _ in nodes)
         self.auto_admins = [AutoAdminMember(self, name, self.shape.partitions) for name in names]
-        self.nodes = [
-            NodeMember(self, name, zone, None if folder is None else folder / name, self.shape.settings)
-            for name, zone in nodes
-        ]
+        self.nodes = [NodeMember(self, name, zone) for name, zone in nodes]
         self.clones: list[NodeMember] = []
         """Machines with a copy of a node's disk. They are no members, so nothing restarts them."""
         self.routers = [

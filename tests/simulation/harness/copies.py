@@ -1,45 +1,43 @@
 """Copies of simulated disks, and the machines that start from them."""
 
 from copy import deepcopy
-from unittest.mock import patch
 
 from tests.simulation.harness.cluster import NodeMember, Place, SimulatedCluster
-from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
-from trizone.storagenode.storage.large_stores import LargeStores
 
 
-def _copied(disks):
-    """A store's keys, and the rules for large stores, are in the memory of its process, not on its disk."""
-    with (
-        patch.object(ReplicaKeys, "__deepcopy__", lambda *_: ReplicaKeys(), create=True),
-        patch.object(LargeStores, "__deepcopy__", lambda *_: LargeStores(), create=True),
-    ):
-        return deepcopy(disks)
+class DiskImage:
+    """What a node's data directory holds at one moment. Of a running node, it is a snapshot of the file system."""
+
+    def __init__(self, node):
+        self._disk, self._stores = deepcopy(node.disk), node.store_disk.image()
+        self._disk.changed = lambda _path: None
+
+    def put_on(self, node):
+        """Replace a stopped node's disk with a copy. What was not synced in the image is not durable there either."""
+        node.disk, node.store_disk = deepcopy(self._disk), node.store_disk.replaced_by(self._stores)
+        node.disk.kill()
 
 
 def disks_of(cluster):
-    """What a copy of the data directory holds. Of a running cluster, it is a snapshot of the file system."""
-    nodes = [(node.disk, node.memory_stores) for node in cluster.nodes]
-    return _copied((nodes, [admin._state for admin in cluster.auto_admins]))
+    """Return the images of the nodes' disks, and the states of auto-admin's members."""
+    return [DiskImage(node) for node in cluster.nodes], deepcopy([admin._state for admin in cluster.auto_admins])
 
 
 def put_disks(cluster, disks, *, as_files=False):
     """Restore the snapshots of whole volumes, or copy their files back."""
-    nodes, states = _copied(disks)
-    for node, (disk, stores) in zip(cluster.nodes, nodes, strict=True):
-        node.disk, node.memory_stores = disk, stores
-        disk.kill()
+    images, states = disks
+    for node, image in zip(cluster.nodes, images, strict=True):
+        image.put_on(node)
         if as_files:
-            disk.become_copy()
-    for admin, state in zip(cluster.auto_admins, states, strict=True):
+            node.disk.become_copy()
+    for admin, state in zip(cluster.auto_admins, deepcopy(states), strict=True):
         admin._state = state
 
 
 def clone_of(cluster, original, name):
     """Return a stopped machine with a copy of the node's disk."""
-    clone = NodeMember(cluster, name, original.zone, None, cluster.shape.settings)
-    clone.disk, clone.memory_stores = _copied((original.disk, original.memory_stores))
-    clone.disk.kill()
+    clone = NodeMember(cluster, name, original.zone)
+    DiskImage(original).put_on(clone)
     clone.may_be_refused = clone.log_is_damaged = True
     cluster.clones.append(clone)
     return clone
@@ -47,8 +45,8 @@ def clone_of(cluster, original, name):
 
 def copy_of(original, prefix="copy-"):
     """Return a stopped copy on the same network, whose settings name only its own machines."""
-    place = Place(prefix=prefix)
-    copy = SimulatedCluster(original.seed, None, routers=1, shape=original.shape, place=place, network=original.network)
+    alike = {"shape": original.shape, "network": original.network, "small_stores": original.small_stores}
+    copy = SimulatedCluster(original.seed, routers=1, place=Place(prefix=prefix), **alike)
     put_disks(copy, disks_of(original))
     for node in copy.nodes:
         node.may_be_refused = True

@@ -35,7 +35,6 @@ class LinkedRegions:
         self.clusters = {
             name: RegionCluster(
                 seed,
-                None,
                 name,
                 names,
                 self.network,

@@ -6,7 +6,6 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from pathlib import Path
 from random import Random
 from typing import Any, Final
 
@@ -144,7 +143,6 @@ class RegionCluster(SimulatedCluster):
     def __init__(
         self,
         seed: int,
-        folder: Path | None,
         region: str,
         regions: Sequence[str],
         network: RegionsNetwork,
@@ -155,10 +153,13 @@ class RegionCluster(SimulatedCluster):
         settings: Mapping[str, Any],
         grain: float = 0.0,
         skew: float = 10.0,
+        small_stores: bool = True,
     ) -> None:
         own = tuple(f"{name}:{REPLICATOR_PORT}" for name in replicator_names(region, replicators))
         place = Place(region, f"{region}.", tuple(regions), own)
-        super().__init__(seed, folder, routers=1, shape=shape, silence=silence, place=place, network=network)
+        super().__init__(
+            seed, small_stores=small_stores, routers=1, shape=shape, silence=silence, place=place, network=network
+        )
         peers = [
             f"{other}={name}:{REPLICATOR_PORT}"
             for other in regions

@@ -1,9 +1,7 @@
 """A simulated cluster whose logs and snapshots are so small that everything about them happens within seconds."""
 
 import asyncio
-import tempfile
 from collections.abc import Callable, Coroutine
-from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
@@ -13,6 +11,7 @@ from tests.simulation.harness.cluster import NodeMember, SimulatedCluster
 from tests.simulation.harness.noticed import noticed_errors
 from tests.simulation.harness.shape import Shape
 from tests.simulation.harness.stores import has_large_stores
+from tests.support.scratch import scratch_space
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.waiting import until
 from trizone.cluster.settings import DEFAULT_LARGE_STORE_BYTES
@@ -43,7 +42,6 @@ class SnapshotCluster:
     def __init__(
         self,
         seed: int,
-        folder: Path | None,
         partitions: int = 1,
         zones: tuple[int, ...] = (1, 1, 1),
         **settings: Any,
@@ -52,7 +50,7 @@ class SnapshotCluster:
         sizes = {} if has_large_stores(seed) else {**SMALL_STORES, "compress_large_stores": False}
         settings = {**SMALL, **sizes, **settings}
         shape = Shape(zones, partitions, settings=settings)
-        self.cluster = SimulatedCluster(seed, folder, routers=1, shape=shape)
+        self.cluster = SimulatedCluster(seed, routers=1, shape=shape)
         self.client = SimulatedClient(self.cluster, "client")
         self.acknowledged: dict[str, int] = {}
         self._number = 0
@@ -152,13 +150,12 @@ def run(
     story: Callable[[SnapshotCluster], Coroutine[Any, Any, None]],
     *,
     partitions: int = 1,
-    in_memory: bool = False,
     expected_errors: tuple[str, ...] = (),
     **settings: Any,
 ) -> None:
     """Run a story in virtual time, and check the replicas at its end."""
-    with folder_for(in_memory) as folder, patch("os.getpid", return_value=1), noticed_errors() as errors:
-        made = SnapshotCluster(seed, folder, partitions, **settings)
+    with scratch_space(), patch("os.getpid", return_value=1), noticed_errors() as errors:
+        made = SnapshotCluster(seed, partitions, **settings)
 
         async def main() -> None:
             await story(made)
@@ -167,18 +164,3 @@ def run(
         run_virtual(main())
     unexpected = [error for error in errors if not any(text in error for text in expected_errors)]
     assert not unexpected, unexpected
-
-
-class folder_for:  # noqa: N801  (reads as a function)
-    """A folder for LMDB on a tmpfs, or None."""
-
-    def __init__(self, in_memory: bool) -> None:
-        fast = Path("/dev/shm")
-        self._folder = None if in_memory else tempfile.TemporaryDirectory(dir=fast if fast.is_dir() else None)
-
-    def __enter__(self) -> Path | None:
-        return None if self._folder is None else Path(self._folder.name)
-
-    def __exit__(self, *_: object) -> None:
-        if self._folder is not None:
-            self._folder.cleanup()

@@ -5,14 +5,15 @@ from itertools import islice
 from math import inf
 from unittest.mock import patch
 
+from tests.support.builders.stores import ScratchStores
 from tests.support.power_cuts import PowerCutDisk
 from tests.support.simulated.loop_guard import note_disk_wait
+from tests.support.stored_rows import overwrite
 from trizone.dynamo import codec
 from trizone.storagenode.storage import deflated_rows, layout
 from trizone.storagenode.storage.checkpoints.schedule import Schedule
 from trizone.storagenode.storage.integrity.verified_reads import rows_from
 from trizone.storagenode.storage.lmdb_store import LmdbStore
-from trizone.storagenode.storage.lmdb_stores import LmdbStores
 
 OFTEN = Schedule(idle_s=0.6, age_max_s=2.0, pause_s=0.4, budget_bytes_min=128 << 10)
 """Small stores and short runs meet every rule."""
@@ -35,7 +36,7 @@ def deflating_small_rows(seed: object) -> AbstractContextManager[object]:
     return patch.multiple(deflated_rows, PLAIN_BYTES_MIN=codec.HEADER_SIZE, SHARE_MAX=inf)
 
 
-class WatchedStores(LmdbStores):
+class WatchedStores(ScratchStores):
     """Tells its `PowerCutDisk` of the syncs that LMDB makes itself."""
 
     def may_be_damaged(self) -> bool:
@@ -71,10 +72,16 @@ class WatchedStores(LmdbStores):
         return store
 
 
-def note_damage(store: object) -> None:
+def note_damage(store: LmdbStore) -> None:
     """Tell the store's disk that a test damages its file, so that the replica need not keep a base."""
-    if isinstance(store, LmdbStore) and isinstance(store._disk, PowerCutDisk):
+    if isinstance(store._disk, PowerCutDisk):
         store._disk.note_damage(store._on_disk().file)
+
+
+def damage_row(store: LmdbStore, key: bytes, value: bytes | None) -> None:
+    """Change or delete a row in the store's file, behind the back of its row sum."""
+    note_damage(store)
+    overwrite(store, key, value)
 
 
 def first_item_keys(store: LmdbStore, count: int) -> list[bytes]:

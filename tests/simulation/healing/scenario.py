@@ -44,7 +44,7 @@ class HealingPlan:
     regions: int
     episodes: tuple[str, ...]
     seconds: float = 7.0
-    in_memory: bool = True
+    small_stores: bool = True
     encrypted: bool = False
 
 

@@ -150,7 +150,7 @@ async def a_disk_returns_to_a_cluster_that_was_founded_again(site):
     for table in ("first", "second", "third"):
         await site.create(table)
     await site.stop(site.a)
-    site.a.disk, site.a.memory_stores = disks[0][0]
+    disks[0][0].put_on(site.a)
     site.a.start()
     await asyncio.sleep(15)
     assert site.a.node.topology.table_names() == ["items"]
@@ -174,7 +174,7 @@ async def the_disks_return_to_a_cluster_without_tables(site):
     await site.stop(site.admin, site.a, site.b)
     site.admin._state = states[0]
     for member, disk in zip((site.a, site.b), nodes, strict=False):
-        member.disk, member.memory_stores = disk
+        disk.put_on(member)
     await site.start()
     await asyncio.sleep(30)
     assert await site.keys() == {"old"}

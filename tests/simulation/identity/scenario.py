@@ -6,7 +6,7 @@ from random import Random
 from unittest.mock import patch
 
 from tests.simulation.checkers.replicas import topology_of
-from tests.simulation.harness.copies import clone_of
+from tests.simulation.harness.copies import DiskImage, clone_of
 from tests.simulation.harness.shape import Shape
 from tests.simulation.scenarios.scenario import MOVED_SECONDS, SERVES_AGAIN_SECONDS, Failed, run_scenario
 from tests.simulation.scenarios.storm import Features, ItemScenario, Plan
@@ -31,19 +31,19 @@ def draw_identity(seed):
     zones = random.choice(((1, 1, 1), (2, 1, 1)))
     shape = Shape(zones, partitions=2, auto_admins=random.choice((1, 3)))
     features = Features(indexed=random.random() < 0.2)
-    return Plan(8.0, 3, (0.02, 0.2), WEIGHTS, (0.3, 1.5), in_memory=True, shape=shape, features=features)
+    return Plan(8.0, 3, (0.02, 0.2), WEIGHTS, (0.3, 1.5), small_stores=True, shape=shape, features=features)
 
 
 def run_identity(seed, plan=None):
-    run = run_scenario(lambda folder: IdentityScenario(seed, plan or draw_identity(seed), folder))
+    run = run_scenario(lambda: IdentityScenario(seed, plan or draw_identity(seed)))
     return replace(run.outcome(), scenario="identity")
 
 
 class IdentityScenario(ItemScenario):
     """Only one node is cloned, since a clone and its original may both lose their place."""
 
-    def __init__(self, seed, plan, folder):
-        super().__init__(seed, plan, folder)
+    def __init__(self, seed, plan):
+        super().__init__(seed, plan)
         self._names, self._random = self.cluster.network.names, self.storm.random
         self._original = self.storm.node()
         self._has_clone = False
@@ -115,6 +115,6 @@ class IdentityScenario(ItemScenario):
         cluster.totals["clones accepted" if has_taken_over else "clones refused"] += 1
         if has_taken_over:
             await original.crash()
-            original.disk, original.memory_stores = clone.disk, clone.memory_stores
+            DiskImage(clone).put_on(original)
             original.needs_new_disk = False
         self._has_clone = False

@@ -41,7 +41,7 @@ class Site:
         return self.copies[-1]
 
     def add_node(self, machine, zone, **settings):
-        node = NodeMember(self.cluster, machine, zone, None, self.cluster.shape.settings)
+        node = NodeMember(self.cluster, machine, zone)
         node.configure(**settings)
         self.cluster.nodes.append(node)
         node.start()
@@ -124,7 +124,7 @@ def run_story(seed, story, prepare=lambda _: None):
     `prepare` gets the cluster before it starts.
     """
     shape = Shape(**{"partitions": 1, **getattr(story, "shape", {})})
-    site = Site(SimulatedCluster(seed, None, routers=1, shape=shape))
+    site = Site(SimulatedCluster(seed, small_stores=True, routers=1, shape=shape))
     prepare(site.cluster)
 
     async def main():

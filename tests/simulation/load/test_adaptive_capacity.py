@@ -44,7 +44,7 @@ async def write(cluster, source, seconds):
 
 def run(story, write_units, **settings):
     async def whole():
-        cluster = simulated.SimulatedCluster(1, None, routers=1)
+        cluster = simulated.SimulatedCluster(1, small_stores=True, routers=1)
         cluster.auto_admin._settings = replace(cluster.auto_admin._settings, **settings)
         cluster.start()
         try:

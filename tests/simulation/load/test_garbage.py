@@ -52,7 +52,7 @@ REQUESTS = [
 @pytest.mark.rotating
 def test_answered_and_refused_requests_leave_no_cycles():
     async def main():
-        cluster, left = SimulatedCluster(1, None, routers=1), []
+        cluster, left = SimulatedCluster(1, small_stores=True, routers=1), []
         await started(cluster)
         client = SimulatedClient(cluster, "client")
         await make_table(client, TABLE)

@@ -47,7 +47,7 @@ def throughput(write):
 
 def run(story, write_units, partitions=1, routers=1, auto_admins=1, **settings):
     async def whole():
-        cluster = SimulatedCluster(1, None, routers=routers, shape=Shape(auto_admins=auto_admins))
+        cluster = SimulatedCluster(1, small_stores=True, routers=routers, shape=Shape(auto_admins=auto_admins))
         for member in cluster.auto_admins:
             member._settings = msgspec.structs.replace(
                 member._settings, throttling="dynamodb", partitions_per_provisioned_table=partitions, **settings

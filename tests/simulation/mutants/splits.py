@@ -25,7 +25,7 @@ _SHAPE: Final = Shape(partitions=1, split_pause=SPLIT_PAUSE)
 _CALM: Final = {
     "seconds": SECONDS,
     "shape": _SHAPE,
-    "in_memory": True,
+    "small_stores": True,
     "weights": {"lost clients": 1.0},
     "pause": (0.1, 0.5),
 }
@@ -60,7 +60,7 @@ def child_opened_empty():
     weights={"power loss everywhere": 1.0},
     pause=(1.5, 3.0),
     server_errors=True,
-    in_memory=False,  # with stores in memory, only one seed in fifty shows it
+    small_stores=False,  # its seeds were found with large ones
 )
 def parent_released_before_its_children_are_durable():
     """If all nodes lose power right after the split, no snapshot has the items."""

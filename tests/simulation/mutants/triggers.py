@@ -20,7 +20,7 @@ SPLITTING: Final = TriggersPlan(
     think=(0.005, 0.08),
     shape=Shape(partitions=1, split_pause=(0.5, 2.5)),
     weights={"lost clients": 1.0},
-    in_memory=True,
+    small_stores=True,
     mappings=({"batch_size": 2},),
     update_pause=0.7,
 )

@@ -7,6 +7,7 @@ from unittest.mock import patch
 import pytest
 
 from tests.simulation.harness.linked_regions import EAST, TABLE, WEST, run
+from tests.simulation.harness.stores import damage_row
 from tests.simulation.regions.strong_restores import begin, recovers, restore, says, split, trimmed, trouble, write
 from tests.simulation.regions.strong_steps import REGIONS, ids, lose
 from tests.support.waiting import until
@@ -37,8 +38,7 @@ def leader_in(regions, region):
 def hide_an_item(regions, region, name):
     """Take an item from the leader's store, behind the back of its row sum."""
     _, hosted = leader_in(regions, region)
-    del hosted.store._rows[layout.ITEM + key_of(name)]
-    hosted.store._keys.remove(layout.ITEM + key_of(name))
+    damage_row(hosted.store, layout.ITEM + key_of(name), None)
 
 
 async def nothing_else_happens(_regions, _region):

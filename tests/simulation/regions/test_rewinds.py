@@ -16,7 +16,7 @@ from trizone.storagenode.state.clock_history import ClockHistory, encode_floor
 from trizone.storagenode.state.commands.regions import Tombstone, encode_tombstones
 from trizone.storagenode.state.partition import PartitionMachine, Propose
 from trizone.storagenode.state.regional import AHEAD
-from trizone.storagenode.storage.memory_store import MemoryStore
+from trizone.storagenode.storage.lmdb_store import memory_store
 from trizone.storagenode.upkeep.ledger_sweep import _written_ms
 
 TABLE = global_table(EAST, WEST)[EAST]
@@ -54,7 +54,7 @@ def east():
     leader = Leader(table=TABLE)
     yield leader
     leader.apply()
-    follower = MemoryStore()
+    follower = memory_store()
     for entry in leader.log:
         PartitionMachine(follower).apply([entry])
     assert (follower.applied(), follower.row_sum()) == (leader.store.applied(), leader.store.row_sum())

@@ -42,7 +42,7 @@ class RunawayPlan:
     large_store_bytes: int
     seconds: float = 30.0
     encrypted: bool = False
-    in_memory: bool = False
+    small_stores: bool = False
     """Ignored, since only LMDB's files take space."""
 
 

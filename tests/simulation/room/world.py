@@ -2,10 +2,8 @@
 
 import asyncio
 import os
-import tempfile
 from contextlib import asynccontextmanager, contextmanager, suppress
 from itertools import count
-from pathlib import Path
 from random import Random
 from unittest.mock import patch
 
@@ -16,8 +14,8 @@ from tests.simulation.harness.region_cluster import RegionCluster, RegionsNetwor
 from tests.simulation.harness.shape import Shape
 from tests.simulation.harness.trace import Trace
 from tests.simulation.identity.world import Site, operator_of
-from tests.simulation.scenarios.scenario import fast_folder
 from tests.simulation.unforeseen.planted import planted
+from tests.support.scratch import scratch_space
 from tests.support.simulated.machine import true_time
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.unforeseen import expecting_errors
@@ -214,11 +212,11 @@ def run_on_small_disks(story, *, seed=1, regions=(), zones=(1, 1, 1), partitions
     """Run `story(site)`, or `story(east, west)` with regions. The first site has small disks. Return the sites."""
     shape, sites = Shape(zones, partitions, settings=SETTINGS | settings), []
 
-    async def main(folder):
+    async def main():
         network = RegionsNetwork(Random(seed), Trace())
-        options = {"shape": shape, "silence": 0.5, "replicators": 1, "settings": {}, "skew": 0}
-        clusters = [RegionCluster(seed, folder, region, regions, network, **options) for region in regions]
-        for cluster in clusters or [SimulatedCluster(seed, folder, routers=1, shape=shape, network=network)]:
+        options = {"shape": shape, "silence": 0.5, "replicators": 1, "settings": {}, "skew": 0, "small_stores": False}
+        clusters = [RegionCluster(seed, region, regions, network, **options) for region in regions]
+        for cluster in clusters or [SimulatedCluster(seed, routers=1, shape=shape, network=network)]:
             cluster.keys.configured = has_keys
             sites.append(SmallDisks(cluster))
         try:
@@ -233,6 +231,6 @@ def run_on_small_disks(story, *, seed=1, regions=(), zones=(1, 1, 1), partitions
         failures = [each for site in sites for each in site.cluster.failures if "PlantedError" not in each]
         assert not failures, failures
 
-    with tempfile.TemporaryDirectory(dir=fast_folder()) as folder, patch("os.getpid", return_value=1):
-        run_virtual(main(Path(folder)))
+    with scratch_space(), patch("os.getpid", return_value=1):
+        run_virtual(main())
     return sites

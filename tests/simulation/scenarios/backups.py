@@ -89,7 +89,7 @@ def run_copies(seed):
 
 def run_backup_storm(seed, plan=BackupsPlan()):
     with small_sizes(), remembered_counts(seed), exact_counts() as miscounts:
-        outcome = run_scenario(lambda folder: _Backups(seed, plan, folder)).outcome()
+        outcome = run_scenario(lambda: _Backups(seed, plan)).outcome()
     outcome.violations += miscounts
     return outcome
 
@@ -113,13 +113,13 @@ def exact_counts():
 
 
 class _Backups(Scenario):
-    def __init__(self, seed, plan, folder):
+    def __init__(self, seed, plan):
         self._exact, self._recovers = seed % 2 == 1, seed % 4 != 0
         plan = replace(plan, encrypted=_is_encrypted(seed))
         if self._exact:
             plan = replace(plan, weights={**plan.weights, "calendar jump": 0})
         shape = plan.shape or replace(draw_shape(Random(f"{seed}/shape")), split_pause=(1.0, 5.0))
-        super().__init__(seed, plan, shape, folder)
+        super().__init__(seed, plan, shape)
         for member in self.cluster.members if self._exact else ():
             member.clock = SimulatedClock()
         self._history, self._random = WriteHistory(), self.cluster.random("backups")

@@ -7,7 +7,6 @@ import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
-from pathlib import Path
 from random import Random
 
 from tests.simulation.checkers.bank import all_items, marks_left
@@ -70,7 +69,7 @@ class Outcome:
 
 def run_bank(seed: int, plan: Plan | None = None) -> Outcome:
     """Run one seed from beginning to end."""
-    return run_scenario(lambda folder: BankScenario(seed, plan or Plan(), folder)).outcome()
+    return run_scenario(lambda: BankScenario(seed, plan or Plan())).outcome()
 
 
 @dataclass
@@ -91,8 +90,8 @@ class _Share:
 class BankScenario(Scenario):
     """One run with transactions."""
 
-    def __init__(self, seed: int, plan: Plan, folder: Path) -> None:
-        super().__init__(seed, plan, plan.shape or draw_shape(Random(f"{seed}/shape")), folder)
+    def __init__(self, seed: int, plan: Plan) -> None:
+        super().__init__(seed, plan, plan.shape or draw_shape(Random(f"{seed}/shape")))
         self._bank = Bank()
         self._duty = Duty((ACCOUNTS, RECEIPTS))
         self._history = TransactionHistory(lambda: asyncio.get_running_loop().time(), (ACCOUNTS, RECEIPTS))

@@ -26,7 +26,7 @@ class BusyPlan:
 
     seconds: float = 0.0
     encrypted: bool = False
-    in_memory: bool = True
+    small_stores: bool = True
 
 
 def draw_busy_backups(seed):

@@ -46,7 +46,7 @@ class ClocksPlan:
     auto_admins: int = 1
     seconds: float = 8.0
     encrypted: bool = False
-    in_memory: bool = True
+    small_stores: bool = True
 
     def __str__(self) -> str:
         notes = {"lasting": self.is_lasting, "kills": self.kills, "a zone down": self.zone_down}

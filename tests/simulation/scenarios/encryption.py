@@ -19,7 +19,7 @@ def draw_encryption(seed: int) -> storm.Plan | bank.Plan:
     shape = replace(draw_shape(random), zones=random.choice(((1, 1, 1), (1, 1, 1), (2, 1, 1))))
     shape = replace(shape, settings={"log_keep_seconds": 5.0, **shape.settings})
     common = {"seconds": 12.0, "clients": 4, "think": (0.005, 0.12), "pause": (0.2, 1.2), "weights": WEIGHTS}
-    common |= {"shape": shape, "in_memory": random.random() < 0.25, "encrypted": True}
+    common |= {"shape": shape, "small_stores": random.random() < 0.25, "encrypted": True}
     common |= {"plain_seconds": random.choice((0.0, random.uniform(1.0, 6.0)))}
     return bank.Plan(**common) if random.random() < 1 / 3 else storm.Plan(**common)
 

@@ -1,13 +1,13 @@
 """A node's disk loses its newest writes, which perhaps only one other node, the *holder*, has."""
 
 import asyncio
-from copy import deepcopy
 from dataclasses import dataclass
 from random import Random
 
 from tests.simulation.faults.lost_writes import LOSSES, damage_newest_segment, roll_back
+from tests.simulation.harness.copies import DiskImage
 from tests.simulation.harness.replicas import follower, leader
-from tests.simulation.harness.snapshot_cluster import run
+from tests.simulation.harness.snapshot_cluster import SMALL_STORES, run
 
 ROLLBACK = "older disk"
 SAVED_SECONDS, BEYOND_THE_WAIT = 2.5, 10.0
@@ -46,7 +46,7 @@ async def lose_newest_writes(world, case):
     (third,) = (node for node in cluster.nodes if node not in (holder, victim))
     if case.evidence != "auto-admin":
         await cluster.auto_admin.crash()
-    older = deepcopy(victim.disk)
+    older = DiskImage(victim)
     if case.evidence == "peer":
         await world.write(1)
         await asyncio.sleep(SAVED_SECONDS)
@@ -80,4 +80,4 @@ def run_case(seed, case, **settings):
         await world.check_items()
         world.check()
 
-    run(seed, story, in_memory=True, **settings)
+    run(seed, story, **settings, **SMALL_STORES)

@@ -13,8 +13,9 @@ from tests.simulation.checkers.replicas import all_served
 from tests.simulation.faults.splits import order_split
 from tests.simulation.harness.leases import Leases
 from tests.simulation.harness.promises import Promises
-from tests.simulation.harness.snapshot_cluster import TABLE, SnapshotCluster, folder_for
+from tests.simulation.harness.snapshot_cluster import TABLE, SnapshotCluster
 from tests.simulation.scenarios.scenario import make_table, started
+from tests.support.scratch import scratch_space
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.waiting import until
 from trizone.autoadmin.catalog.changes import next_change
@@ -42,8 +43,8 @@ def story(function: Story) -> Story:
 
 def run_founding(seed: int, tell: Story) -> list[str]:
     """The violations of one run."""
-    with folder_for(in_memory=False) as folder, patch("os.getpid", return_value=1):
-        world = SnapshotCluster(seed, folder)
+    with scratch_space(), patch("os.getpid", return_value=1):
+        world = SnapshotCluster(seed)
         cluster, promises, leases, failed = world.cluster, Promises(), Leases(world.cluster), []
 
         async def main() -> None:

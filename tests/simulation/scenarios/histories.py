@@ -67,7 +67,7 @@ class ClusterCopy:
 
     def __init__(self, world, name, original=None):
         self.world, self.name = world, name
-        self.cluster = SimulatedCluster(f"{world.seed}/{name}", None, routers=1, shape=world.shape)
+        self.cluster = SimulatedCluster(f"{world.seed}/{name}", small_stores=True, routers=1, shape=world.shape)
         self.cluster.storage = world.storage
         self.cluster.keys.configured = world.encrypted
         for member in self.cluster.members:

@@ -7,7 +7,6 @@ split. The others join before the first fault of a node. See docs/developing/dec
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 from random import Random
 from typing import Final
 
@@ -79,9 +78,9 @@ def draw_lazy(seed: int) -> LazyPlan:
 def run_lazy(seed: int, plan: LazyPlan | None = None) -> Outcome:
     """Run one seed from beginning to end."""
     # Encrypted tables are never lazy, and only the real stores record which replicas have been opened.
-    plan = replace(plan or draw_lazy(seed), encrypted=False, in_memory=False)
+    plan = replace(plan or draw_lazy(seed), encrypted=False, small_stores=False)
     scenario = _LazyBank if plan.transactions else _LazyItems
-    found = run_scenario(lambda folder: scenario(seed, plan, folder)).outcome()
+    found = run_scenario(lambda: scenario(seed, plan)).outcome()
     about = f"{plan.shape}; transactions" if plan.transactions else found.about
     return Outcome(seed, about, found.violations, found.tally, found.trace, "lazy")
 
@@ -91,8 +90,8 @@ class _Lazy(Scenario):
 
     _plan: LazyPlan
 
-    def __init__(self, seed: int, plan: LazyPlan, folder: Path) -> None:
-        super().__init__(seed, plan, folder)
+    def __init__(self, seed: int, plan: LazyPlan) -> None:
+        super().__init__(seed, plan)
         self.cluster.is_lazy = True
         self.storm.is_held_back = True
         self._random = self.cluster.random("lazy")

@@ -60,7 +60,7 @@ def draw_loads(seed):
 
 def run_loads(seed, plan):
     with small_blocks(), _sent_blocks() as blocks:
-        return run_scenario(lambda folder: _Loads(seed, plan, folder, blocks)).outcome()
+        return run_scenario(lambda: _Loads(seed, plan, blocks)).outcome()
 
 
 @contextmanager
@@ -93,8 +93,8 @@ def _draw_shape(random):
 
 
 class _Loads(Scenario):
-    def __init__(self, seed, plan, folder, blocks):
-        super().__init__(seed, plan, plan.shape or _draw_shape(Random(f"{seed}/shape")), folder)
+    def __init__(self, seed, plan, blocks):
+        super().__init__(seed, plan, plan.shape or _draw_shape(Random(f"{seed}/shape")))
         self._random, self._blocks = self.cluster.random("loads"), blocks
         self._operator = SimulatedClient(self.cluster, "operator")
         self._writes = self._answered = self._indexes = 0

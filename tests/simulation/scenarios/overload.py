@@ -72,7 +72,7 @@ class OverloadPlan(StormPlan):
 
     seconds: float = 3.0
     clients: int = 1
-    in_memory: bool = True
+    small_stores: bool = True
     kind: str = "scans"
     many: int = 200
     partitions: int = 1
@@ -89,12 +89,12 @@ def draw_overload(seed):
 
 def run_overload(seed, plan=None):
     plan = plan or draw_overload(seed)
-    return run_scenario(lambda folder: _Overload(seed, plan, folder)).outcome()
+    return run_scenario(lambda: _Overload(seed, plan)).outcome()
 
 
 class _Overload(Scenario):
-    def __init__(self, seed, plan, folder):
-        super().__init__(seed, plan, Shape(partitions=plan.partitions, settings={"log_segment_bytes": 4 << 20}), folder)
+    def __init__(self, seed, plan):
+        super().__init__(seed, plan, Shape(partitions=plan.partitions, settings={"log_segment_bytes": 4 << 20}))
         self._random, self._names = self.cluster.random("flood"), count()
         self._sockets, self._written, self._refused = {}, [], []
         self._answered = self._held_bytes_max = 0

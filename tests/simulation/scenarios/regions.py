@@ -5,11 +5,9 @@ made, and their indexes are what their tables say.
 """
 
 import asyncio
-import tempfile
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from pathlib import Path
 from random import Random
 from typing import Any, Final
 from unittest.mock import patch
@@ -60,13 +58,13 @@ from tests.simulation.scenarios.scenario import (
     Failed,
     Outcome,
     Tally,
-    fast_folder,
     make_table,
     started,
 )
 from tests.simulation.workloads.items import TABLE, table_definition
 from tests.simulation.workloads.regions import RegionWorkload
 from tests.simulation.workloads.streams import StreamReader
+from tests.support.scratch import scratch_space
 from tests.support.simulated.process import current_process
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.waiting import until
@@ -102,15 +100,15 @@ class RegionsPlan:
     grain: float | None = None
     compared: bool | None = None
     skew: float = 10.0
-    in_memory: bool = True
+    small_stores: bool = True
     auto_admins: int = 1
     encrypted: bool = False
 
 
 def run_regions(seed: int, plan: RegionsPlan | None = None) -> Outcome:
     """Run one seed from beginning to end."""
-    with tempfile.TemporaryDirectory(prefix="trizone-simulation-", dir=fast_folder()) as folder:
-        run = _Regions(seed, plan or RegionsPlan(), Path(folder))
+    with scratch_space():
+        run = _Regions(seed, plan or RegionsPlan())
         # Reports to auto-admin carry the process's id, which would differ from run to run.
         with patch("os.getpid", return_value=1), noticed_errors() as errors, watching(run.log_of_current):
             run_virtual(run.main())
@@ -121,7 +119,7 @@ def run_regions(seed: int, plan: RegionsPlan | None = None) -> Outcome:
 class _Regions:
     """One run of one seed."""
 
-    def __init__(self, seed: int, plan: RegionsPlan, folder: Path) -> None:
+    def __init__(self, seed: int, plan: RegionsPlan) -> None:
         self.violations: list[str] = []
         self._seed = seed
         self._plan = plan
@@ -147,10 +145,10 @@ class _Regions:
         self.clusters = [
             RegionCluster(
                 seed,
-                None if plan.in_memory else folder / name,
                 name,
                 self._names,
                 self.network,
+                small_stores=plan.small_stores,
                 shape=_shape(random, plan.auto_admins),
                 silence=0.5,
                 replicators=replicators,

@@ -4,7 +4,6 @@ Auto-admin's three members, the routers and one storage node are real. The other
 """
 
 import asyncio
-import tempfile
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing
@@ -18,7 +17,7 @@ from tests.simulation.harness.noticed import noticed_errors
 from tests.simulation.harness.shape import ZONES, Shape
 from tests.simulation.scale.metering import Cost, MeteredLoop, MeteredNetwork
 from tests.simulation.scale.stand_ins import Groups, StandIn
-from tests.simulation.scenarios.scenario import Failed, Outcome, StormPlan, Tally, fast_folder, make_table
+from tests.simulation.scenarios.scenario import Failed, Outcome, StormPlan, Tally, make_table
 from tests.support.simulated.machine import SimulatedExecutor
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.waiting import until
@@ -64,14 +63,14 @@ class Scale:
         self._costs: defaultdict[str, Cost] = defaultdict(Cost)
         network = MeteredNetwork(Random(seed), self._costs)
         shape = Shape((1, 0, 0), partitions=3, auto_admins=3, replace_after=REPLACE_S, settings={})
-        self.cluster = cluster = SimulatedCluster(seed, None, shape=shape, network=network)
+        self.cluster = cluster = SimulatedCluster(seed, small_stores=True, shape=shape, network=network)
         self._random, self._groups = cluster.random("scale"), Groups(network)
         self._stand_ins = [StandIn(cluster, self._groups, node, ZONES[node % 3]) for node in range(1, plan.nodes)]
 
     def run(self) -> Scale:
         """Run all events of the plan."""
         with ExitStack() as stack, noticed_errors() as errors, patch("os.getpid", return_value=1):
-            folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="trizone-scale-", dir=fast_folder()))
+            folder = self.cluster.folder
             for member in self.cluster.auto_admins:  # the state in memory is copied whole with each write
                 member._state = stack.enter_context(closing(LmdbState(f"{folder}/{member.name}", syncs=False)))
             loop, run = MeteredLoop(self._costs), SimulatedExecutor.run

@@ -2,12 +2,10 @@
 has to serve again, and then it is checked."""
 
 import asyncio
-import tempfile
 from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
@@ -35,12 +33,12 @@ from tests.simulation.harness.shape import REPLACE_SECONDS, Shape
 from tests.simulation.harness.stores import deflating_small_rows, has_large_stores
 from tests.simulation.harness.trace import Trace
 from tests.simulation.harness.work_costs import charged_work
+from tests.support.scratch import scratch_space
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.stored_rows import deflated_keys
 from tests.support.waiting import until
 from trizone.cluster.catalog.topology import MembershipChange
 from trizone.storagenode.core.store_errors import DAMAGE
-from trizone.storagenode.storage.lmdb_store import LmdbStore
 
 START_SECONDS = 10.0
 SERVES_AGAIN_SECONDS = 5.0
@@ -62,15 +60,15 @@ class Failed(Exception):  # noqa: N818
 @dataclass(frozen=True)
 class StormPlan:
     """How long the storm is, and who works in it. `pause`: seconds between two faults, `think`: between two requests of
-    a client, `silence`: after which routers give up on a node that says nothing. `in_memory`: stores in memory rather
-    than LMDB."""
+    a client, `silence`: after which routers give up on a node that says nothing. `small_stores`: no store becomes
+    large."""
 
     seconds: float = 30.0
     clients: int = 6
     think: tuple[float, float] = (0.01, 0.2)
     weights: Mapping[str, float] = field(default_factory=lambda: DEFAULT_WEIGHTS)
     pause: tuple[float, float] = (0.2, 2.2)
-    in_memory: bool = False
+    small_stores: bool = False
     silence: float = 0.5
     server_errors: bool = True
     """Whether the faults excuse responses with a status of 500 or above."""
@@ -84,10 +82,10 @@ class StormPlan:
 class Scenario(ABC):
     """One run of one seed. `violations`: what was found."""
 
-    def __init__(self, seed: int, plan: StormPlan, shape: Shape, folder: Path) -> None:
+    def __init__(self, seed: int, plan: StormPlan, shape: Shape) -> None:
         self.violations: list[str] = []
         self._plan = plan
-        self.cluster = SimulatedCluster(seed, None if plan.in_memory else folder, silence=plan.silence, shape=shape)
+        self.cluster = SimulatedCluster(seed, small_stores=plan.small_stores, silence=plan.silence, shape=shape)
         self.cluster.keys.configured = plan.encrypted and not plan.plain_seconds
         self.clients = [SimulatedClient(self.cluster, f"client-{number}") for number in range(plan.clients)]
         self.storm = Storm(self.cluster, self.clients, weights=plan.weights, pause=plan.pause)
@@ -219,9 +217,9 @@ class Scenario(ABC):
         """Count the deflated rows, and name the stores that have none although the seed should deflate all."""
         for member in self.cluster.nodes:
             for hosted in member.hosted_all():
-                if isinstance(store := hosted.store, LmdbStore) and store.applied().items and not hosted.locked:
+                if (store := hosted.store).applied().items and not hosted.locked:
                     self.cluster.totals["deflated rows"] += (count := len(deflated_keys(store)))
-                    if not count and has_large_stores(self.cluster.seed):
+                    if not count and has_large_stores(self.cluster.seed) and not self.cluster.small_stores:
                         yield f"{member.name} has no deflated row in partition {hosted.partition_id}"
 
     async def settled(self, seconds: float) -> None:
@@ -294,10 +292,10 @@ class Tally:
         self.events += other.events
 
 
-def run_scenario[R: Scenario](make: Callable[[Path], R]) -> R:
+def run_scenario[R: Scenario](make: Callable[[], R]) -> R:
     """Run a scenario from beginning to end."""
-    with tempfile.TemporaryDirectory(prefix="trizone-simulation-", dir=fast_folder()) as folder:
-        run = make(Path(folder))
+    with scratch_space():
+        run = make()
         # Reports to auto-admin carry the process's id, which would differ from run to run.
         promises, leases = Promises(run.cluster.restored), Leases(run.cluster)
         with (
@@ -312,11 +310,6 @@ def run_scenario[R: Scenario](make: Callable[[Path], R]) -> R:
             run_virtual(run.main())
         run.violations += [*errors, *promises.wrong[:3], *leases.wrong]
     return run
-
-
-def fast_folder() -> str | None:
-    """Where files cost little, if there is such a place."""
-    return "/dev/shm" if Path("/dev/shm").is_dir() else None
 
 
 @dataclass

@@ -23,7 +23,7 @@ def draw_plan(seed: int) -> storm.Plan | bank.Plan:
     zones = random.choice(((1, 1, 1), (1, 1, 1), (1, 1, 1), (2, 1, 1), (2, 2, 1)))
     shape = replace(draw_shape(random), zones=zones, partitions=random.choice((1, 1, 2)), split_pause=SPLIT_PAUSE)
     common = {"seconds": SECONDS, "clients": 4, "think": (0.01, 0.2), "pause": (0.2, 1.4), "shape": shape}
-    common |= {"in_memory": random.random() < 0.5, "weights": WEIGHTS}
+    common |= {"small_stores": random.random() < 0.5, "weights": WEIGHTS}
     if random.random() < 1 / 8:
         untrimmed = replace(shape, settings=Shape().settings)  # a tiny log would refuse writes and lose first answers
         common |= {"weights": HARMLESS, "server_errors": False, "shape": untrimmed}

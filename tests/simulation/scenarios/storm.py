@@ -7,7 +7,6 @@ made in the middle of it all.
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import dataclass
-from pathlib import Path
 from random import Random
 
 from tests.simulation.checkers.counters import wrong_counters
@@ -91,14 +90,14 @@ class Plan(StormPlan):
 
 def run_storm(seed: int, plan: Plan | None = None) -> Outcome:
     """Run one seed from beginning to end."""
-    return run_scenario(lambda folder: ItemScenario(seed, plan or Plan(), folder)).outcome()
+    return run_scenario(lambda: ItemScenario(seed, plan or Plan())).outcome()
 
 
 class ItemScenario(Scenario):
     """One run with the mixed workload of items."""
 
-    def __init__(self, seed: int, plan: Plan, folder: Path) -> None:
-        super().__init__(seed, plan, plan.shape or draw_shape(Random(f"{seed}/shape")), folder)
+    def __init__(self, seed: int, plan: Plan) -> None:
+        super().__init__(seed, plan, plan.shape or draw_shape(Random(f"{seed}/shape")))
         self._features = plan.features or draw_features(Random(f"{seed}/features"))
         self._history = ItemHistory(lambda: asyncio.get_running_loop().time())
         random = self.cluster.random

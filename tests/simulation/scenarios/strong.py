@@ -72,7 +72,7 @@ class StrongPlan:
     small: bool = False
     one_way: float = 0.02
     days_apart: float = 3.0
-    in_memory: bool = True
+    small_stores: bool = True
     encrypted: bool = False
     restores: bool = False
 
@@ -156,7 +156,6 @@ class _Strong:
         )
         cluster = RegionCluster(
             self._seed,
-            None,
             name,
             REGIONS,
             self._network,

@@ -6,7 +6,6 @@ from collections import defaultdict
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
-from pathlib import Path
 from random import Random
 from typing import Any, Final
 
@@ -66,7 +65,7 @@ def draw_triggers(seed: int) -> TriggersPlan:
     zones = random.choice(((1, 1, 1), (1, 1, 1), (2, 1, 1)))
     shape = replace(shape, zones=zones, partitions=random.choice((1, 2)), split_pause=(1.0, 5.0), settings=settings)
     mappings = tuple(_draw_options(random) for _ in range(3))
-    return TriggersPlan(shape=shape, mappings=mappings, weights=WEIGHTS, in_memory=random.random() < 0.7)
+    return TriggersPlan(shape=shape, mappings=mappings, weights=WEIGHTS, small_stores=random.random() < 0.7)
 
 
 def _draw_options(random: Random) -> dict[str, Any]:
@@ -85,12 +84,12 @@ def _draw_options(random: Random) -> dict[str, Any]:
 
 def run_triggers(seed: int, plan: TriggersPlan | None = None) -> Outcome:
     """Run one seed from beginning to end."""
-    return run_scenario(lambda folder: _Triggers(seed, plan or draw_triggers(seed), folder)).outcome()
+    return run_scenario(lambda: _Triggers(seed, plan or draw_triggers(seed))).outcome()
 
 
 class _Triggers(Scenario):
-    def __init__(self, seed: int, plan: TriggersPlan, folder: Path) -> None:
-        super().__init__(seed, plan, plan.shape, folder)
+    def __init__(self, seed: int, plan: TriggersPlan) -> None:
+        super().__init__(seed, plan, plan.shape)
         self._plan = plan
         self._history, random = ItemHistory(lambda: asyncio.get_running_loop().time()), self.cluster.random
         self._items = [ItemWorkload(client, self._history, random(f"{client.name}'s work")) for client in self.clients]

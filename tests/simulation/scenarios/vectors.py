@@ -43,14 +43,16 @@ def draw_vectors(seed):
     random = Random(f"{seed}/vectors")
     shape = draw_shape(random)
     settings = {**shape.settings, "vector_cache_bytes": random.choice((0, 40_000, 1 << 30, 1 << 30))}
-    return VectorsPlan(shape=replace(shape, settings=settings, split_pause=(0.2, 2.0)), in_memory=random.random() < 0.5)
+    return VectorsPlan(
+        shape=replace(shape, settings=settings, split_pause=(0.2, 2.0)), small_stores=random.random() < 0.5
+    )
 
 
 def run_vectors(seed, plan):
     with ExitStack() as stack:
         for name, value in SMALL.items():
             stack.enter_context(patch(f"trizone.storagenode.vectors.{name}", value))
-        return run_scenario(lambda folder: _Vectors(seed, plan, plan.shape, folder)).outcome()
+        return run_scenario(lambda: _Vectors(seed, plan, plan.shape)).outcome()
 
 
 def _definition(name):

@@ -5,7 +5,6 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
-from pathlib import Path
 from random import Random
 from typing import Final
 from unittest.mock import patch
@@ -45,8 +44,8 @@ def run_zones(seed: int, plan: SickPlan | None = None) -> Outcome:
     plan = plan or draw_zones(seed)
     one_way_s = Random(f"{seed}/distance").choice(ONE_WAY_S)
 
-    def make(folder: Path) -> SickScenario:
-        scenario = _DistantZones(seed, plan, folder)
+    def make() -> SickScenario:
+        scenario = _DistantZones(seed, plan)
         spread_out(scenario.cluster, one_way_s)
         scenario.cluster.routers[0].turn_s = TURN_S
         return scenario

@@ -7,7 +7,6 @@ import asyncio
 import math
 from collections.abc import Callable
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any, Final
 from unittest.mock import patch
 
@@ -17,8 +16,8 @@ from tests.simulation.harness.client import SimulatedClient
 from tests.simulation.harness.cluster import RouterMember, SimulatedCluster
 from tests.simulation.harness.noticed import noticed_errors
 from tests.simulation.harness.shape import Shape
-from tests.simulation.harness.snapshot_cluster import folder_for
 from tests.simulation.scenarios.scenario import START_SECONDS, Failed, make_table, started
+from tests.support.scratch import scratch_space
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.waiting import until
 
@@ -74,17 +73,17 @@ def measure(row: str, seed: int = 1, load: Load = Load()) -> Measurement:
 
     Raises Failed if a process meets an unexpected error, or the replicas do not become equal afterwards.
     """
-    with folder_for(in_memory=False) as folder, patch("os.getpid", return_value=1), noticed_errors() as errors:
-        measurement = run_virtual(_Run(seed, load, folder).measure(row))
+    with scratch_space(), patch("os.getpid", return_value=1), noticed_errors() as errors:
+        measurement = run_virtual(_Run(seed, load).measure(row))
     if errors:
         raise Failed("\n".join(errors))
     return measurement
 
 
 class _Run:
-    def __init__(self, seed: int, load: Load, folder: Path | None) -> None:
+    def __init__(self, seed: int, load: Load) -> None:
         self._load = load
-        self._cluster = SimulatedCluster(seed, folder, shape=Shape(partitions=load.partitions))
+        self._cluster = SimulatedCluster(seed, shape=Shape(partitions=load.partitions))
         self._clients = [self._client_of(router) for router in self._cluster.routers]
 
     def _client_of(self, router: RouterMember) -> SimulatedClient:

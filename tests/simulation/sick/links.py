@@ -33,7 +33,7 @@ def draw_links(seed: int) -> SickPlan:
 def run_links(seed: int, plan: SickPlan | None = None) -> Outcome:
     """Run one seed from beginning to end."""
     plan = plan or draw_links(seed)
-    outcome = run_scenario(lambda folder: _FailingLinks(seed, plan, folder)).outcome()
+    outcome = run_scenario(lambda: _FailingLinks(seed, plan)).outcome()
     return replace(outcome, about=f"{outcome.about}; {'; '.join(plan.weights)}", scenario="links")
 
 

@@ -3,7 +3,6 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import partial
-from pathlib import Path
 from random import Random
 from typing import Final
 
@@ -51,7 +50,7 @@ def draw_sick(seed: int) -> SickPlan:
 def run_sick(seed: int, plan: SickPlan | None = None) -> Outcome:
     """Run one seed from beginning to end."""
     plan = plan or draw_sick(seed)
-    outcome = run_scenario(lambda folder: SickScenario(seed, plan, folder)).outcome()
+    outcome = run_scenario(lambda: SickScenario(seed, plan)).outcome()
     about = f"{outcome.about}; {'; '.join(plan.weights)}; lasting: {plan.lasting}"
     return replace(outcome, about=about, scenario="sick")
 
@@ -61,8 +60,8 @@ class SickScenario(ItemScenario):
     faults: Mapping[str, Sickness] = SICKNESSES
     bout_s = BOUT_S
 
-    def __init__(self, seed: int, plan: SickPlan, folder: Path) -> None:
-        super().__init__(seed, plan, folder)
+    def __init__(self, seed: int, plan: SickPlan) -> None:
+        super().__init__(seed, plan)
         self._bouts = 0
         self.storm.add_kinds({name: partial(self._bout, sickness) for name, sickness in self.faults.items()})
 

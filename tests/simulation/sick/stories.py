@@ -32,7 +32,7 @@ class Ward:
     """`writer` uses only the first router, and `reader` only the second. Neither retries."""
 
     def __init__(self, seed, shape):
-        self.cluster = SimulatedCluster(seed, None, shape=shape)
+        self.cluster = SimulatedCluster(seed, small_stores=True, shape=shape)
         self.writer, self.reader = SimulatedClient(self.cluster, "writer"), SimulatedClient(self.cluster, "reader")
         self.writer.routers, self.reader.routers = self.cluster.routers[:1], self.cluster.routers[1:]
         self.written = 0

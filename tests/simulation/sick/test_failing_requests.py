@@ -127,7 +127,7 @@ class _WithoutFaults(ItemScenario):
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(1, 6))
 def test_without_a_fault_the_status_stays_healthy_under_the_whole_workload(seed):
-    outcome = run_scenario(lambda folder: _WithoutFaults(seed, CALM, folder)).outcome()
+    outcome = run_scenario(lambda: _WithoutFaults(seed, CALM)).outcome()
     assert not outcome.violations, outcome.report()
 
 

@@ -33,7 +33,7 @@ async def send(router, operation, body):
 
 
 async def start(routers):
-    cluster = SimulatedCluster(1, None, routers=routers, shape=Shape(partitions=1))
+    cluster = SimulatedCluster(1, small_stores=True, routers=routers, shape=Shape(partitions=1))
     await started(cluster)
     await make_table(SimulatedClient(cluster, "client"), table_definition())
     assert await until(lambda: converged(cluster), 10)

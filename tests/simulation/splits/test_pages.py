@@ -61,7 +61,7 @@ def test_a_range_is_read_whole_while_its_partitions_split(reverse):
             found += keys_of(page, table())
         assert (found, cuts) == (sorted(keys[2:18], reverse=reverse), [])
 
-    run(1, story, in_memory=True)
+    run(1, story)
 
 
 def test_a_changed_table_is_looked_up_again_but_not_for_ever():
@@ -80,4 +80,4 @@ def test_a_changed_table_is_looked_up_again_but_not_for_ever():
         with pytest.raises(ApiError, match="was deleted"):
             await read_page(executor, lambda: old, ALL_KEYS, query)
 
-    run(1, story, in_memory=True)
+    run(1, story)

@@ -10,7 +10,8 @@ from msgspec.structs import replace
 
 from tests.simulation.checkers.replicas import describe, replicas_of
 from tests.simulation.harness.noticed import logged_errors
-from tests.simulation.harness.snapshot_cluster import TABLE, run
+from tests.simulation.harness.snapshot_cluster import SMALL_STORES, TABLE, run
+from tests.simulation.harness.stores import damage_row
 from tests.simulation.splits.steps import active, filled, finished, follower_node, leader, order, replicas, split
 from tests.support.waiting import until
 from trizone.storagenode.core.store_errors import StoreBroken
@@ -116,7 +117,7 @@ def test_a_preferred_leader_takes_over_only_when_it_has_derived_its_state(monkey
             assert not await until(lambda: not serving.serving, until_time - clock.time(), 0.1)
         assert await until(lambda: late.node.hosted(child.id).serving, step=0.002), describe(made.cluster)
 
-    run(10, story, in_memory=True, log_keep_seconds=90.0)
+    run(10, story, log_keep_seconds=90.0, **SMALL_STORES)
 
 
 @pytest.mark.rotating_repeats
@@ -292,11 +293,11 @@ def test_a_lost_row_is_repaired_and_not_passed_on():
         parent = await filled(made)
         await made.rest()
         store = leader(made, parent).store
-        store._put(layout.ITEM + next(store.scan(b"", b""))[0], None)
+        damage_row(store, layout.ITEM + next(store.scan(b"", b""))[0], None)
         await order(made, parent)
         await finished(made, parent)
 
-    run(9, story, in_memory=True, expected_errors=("not those that were written",))
+    run(9, story, expected_errors=("not those that were written",))
 
 
 @pytest.mark.rotating

@@ -9,7 +9,7 @@ import pytest
 from tests.simulation.checkers.bank import marks_left
 from tests.simulation.faults.members import change_node
 from tests.simulation.harness.replicas import leader, replica
-from tests.simulation.harness.snapshot_cluster import TABLE, run
+from tests.simulation.harness.snapshot_cluster import SMALL_STORES, TABLE, run
 from tests.support.waiting import until
 from trizone.cluster.requests.call import Call
 from trizone.cluster.wire import admin_pb2, storage_pb2
@@ -48,7 +48,7 @@ def test_no_caller_can_take_the_failure_for_an_empty_result(kind, any_replica):
             await executor.call(Call.to(partition, table, getattr(storage_pb2, kind)(), any_replica=any_replica))
         assert raised.value.status == 500
 
-    run(1, story, in_memory=True)
+    run(1, story)
 
 
 @pytest.mark.slow
@@ -70,7 +70,7 @@ def test_a_commit_that_meets_damage_is_finished_after_a_late_repair():
         scan = await world.client.call("Scan", {"TableName": TABLE, "ConsistentRead": True})
         assert (scan.body["Count"], reply.error) == (len(KEYS), "InternalServerError")
 
-    run(1, story, partitions=2, in_memory=True)
+    run(1, story, partitions=2)
 
 
 @pytest.mark.parametrize("damage", [HOPELESS, ReplicaHealth(HealthState.REPAIRING, frozenset([Damage.ROW]))])
@@ -88,7 +88,7 @@ def test_a_damaged_follower_sends_a_new_router_to_the_leader(damage):
         reply = await world.client.call_once("PutItem", {"TableName": TABLE, "Item": KEYS[0]})
         assert reply.error == ""
 
-    run(1, story, in_memory=True)
+    run(1, story)
 
 
 @pytest.mark.rotating
@@ -109,7 +109,7 @@ def test_a_leader_whose_hand_overs_all_failed_tries_again():
         world.check()
         await world.check_items()
 
-    run(1, story, in_memory=True)
+    run(1, story)
 
 
 @pytest.mark.parametrize("intact", range(2))
@@ -123,7 +123,7 @@ def test_an_eventual_read_finds_the_one_intact_follower(intact):
         replica(world, followers[intact]).lifecycle.set_health(WHOLE)
         assert (await world.client.call_once("GetItem", {"TableName": TABLE, "Key": KEYS[0]})).error == ""
 
-    run(1, story, in_memory=True)
+    run(1, story)
 
 
 @pytest.mark.rotating
@@ -147,7 +147,7 @@ def test_the_preferred_leader_stays_a_follower_during_a_long_repair(is_elected):
         assert await until(lambda: hosted.serving and not hosted.health.is_damaged, 60, step=1)
         await world.check_items()
 
-    run(1, story, in_memory=True)
+    run(1, story)
 
 
 @pytest.mark.rotating
@@ -166,7 +166,7 @@ def test_leadership_comes_to_rest_when_no_running_replica_is_intact(down):
         await asyncio.sleep(30)
         assert hosted.replica.epoch <= epoch + 3
 
-    run(1, story, in_memory=True)
+    run(1, story)
 
 
 async def begin_long_repair(world, name):
@@ -208,7 +208,7 @@ def test_a_failing_leader_waits_for_a_repaired_follower(failure):
         await asyncio.sleep(5)
         assert await world.put(5)
 
-    run(2, story, in_memory=True, zones=(2, 2, 2) if failure == "drain" else (1, 1, 1))
+    run(2, story, zones=(2, 2, 2) if failure == "drain" else (1, 1, 1), **SMALL_STORES)
 
 
 def test_eventual_reads_learn_the_leader_from_a_damaged_follower():
@@ -223,4 +223,4 @@ def test_eventual_reads_learn_the_leader_from_a_damaged_follower():
                 assert (await world.client.call_once("GetItem", {"TableName": TABLE, "Key": key})).error == ""
         assert refused.call_count == 1
 
-    run(1, story, in_memory=True)
+    run(1, story)

@@ -159,6 +159,10 @@ def test_a_snapshot_whose_rows_a_compaction_finds_damaged_is_replaced():
 
 
 def test_a_compaction_keeps_all_operation_ids_without_loading_them(monkeypatch):
+    def only_of_empty_stores(store, *_):
+        assert not store.applied().position, "the ids are loaded"
+        yield from ()
+
     async def story(world):
         await world.start()
         await world.write(10)
@@ -173,7 +177,7 @@ def test_a_compaction_keeps_all_operation_ids_without_loading_them(monkeypatch):
             return await write_snapshot(*arguments)
 
         monkeypatch.setattr(copier, "_write_snapshot", beside_writes)
-        with mock.patch.object(LmdbStore, "operation_ids", side_effect=AssertionError("the ids are loaded")):
+        with mock.patch.object(LmdbStore, "operation_ids", only_of_empty_stores):
             await node.process.start(copier.take(node.hosted_all()[0], lambda _: True))
         assert copier.compacted == 1
         kept = [

@@ -76,7 +76,7 @@ async def live_and_die(cluster, client, table, seconds):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seconds", [0, 40], ids=["brief", "with snapshots, scrubs and new leaders"])
-def test_memory_does_not_grow_with_deleted_tables(tmp_path, monkeypatch, seconds):
+def test_memory_does_not_grow_with_deleted_tables(monkeypatch, seconds):
     monkeypatch.setattr(WatchedStores, "_watched", lambda _, store, *__: store)  # it makes a cycle
     take = SnapshotCopier.take
 
@@ -87,7 +87,7 @@ def test_memory_does_not_grow_with_deleted_tables(tmp_path, monkeypatch, seconds
     monkeypatch.setattr(SnapshotCopier, "take", take_if_useful)
 
     async def main():
-        cluster = SimulatedCluster(1, tmp_path, routers=1, shape=Shape(settings=SETTINGS))
+        cluster = SimulatedCluster(1, routers=1, shape=Shape(settings=SETTINGS))
         admin, client, rounds = cluster.auto_admin, SimulatedClient(cluster, "client"), []
         admin._settings = msgspec.structs.replace(
             admin._settings, deleted_tables_kept=1, archive_grace_period=5.0, throttling="dynamodb"

@@ -8,7 +8,7 @@ from unittest.mock import patch
 import pytest
 
 from tests.simulation.harness.replicas import damage_snapshots, follower, installed, leader, numbers, replica
-from tests.simulation.harness.snapshot_cluster import SnapshotCluster, run
+from tests.simulation.harness.snapshot_cluster import SMALL_STORES, SnapshotCluster, run
 from tests.support.waiting import until
 from trizone.storagenode.core.log_errors import LogBroken
 from trizone.storagenode.replicas.health import Damage
@@ -67,7 +67,7 @@ def test_a_follower_that_needs_a_damaged_segment_of_the_leaders_log_gets_a_snaps
         made.check()
         await made.check_items()
 
-    run(11, story, in_memory=True, **BIG)
+    run(11, story, **BIG)
 
 
 @pytest.mark.rotating
@@ -88,7 +88,7 @@ def test_the_scrub_finds_a_damaged_segment_that_nobody_reads() -> None:
         await made.settle()
         made.check()
 
-    run(12, story, in_memory=True, scrub_interval=2.0, **BIG)
+    run(12, story, scrub_interval=2.0, **BIG, **SMALL_STORES)
 
 
 def test_a_replica_whose_own_log_is_damaged_where_it_goes_on_is_brought_back() -> None:
@@ -108,7 +108,7 @@ def test_a_replica_whose_own_log_is_damaged_where_it_goes_on_is_brought_back() -
         await made.settle()
         made.check()
 
-    run(13, story, in_memory=True, **BIG)
+    run(13, story, **BIG)
 
 
 def test_a_node_waits_for_room_when_it_starts_on_a_full_disk() -> None:
@@ -130,7 +130,7 @@ def test_a_node_waits_for_room_when_it_starts_on_a_full_disk() -> None:
         made.check()
         await made.check_items()
 
-    run(14, story, in_memory=True)
+    run(14, story, **SMALL_STORES)
 
 
 @pytest.mark.rotating
@@ -151,7 +151,7 @@ def test_a_leader_whose_disk_stalls_lets_another_lead_and_comes_back() -> None:
         made.check()
         await made.check_items()
 
-    run(15, story, in_memory=True)
+    run(15, story)
 
 
 def test_a_follower_whose_disk_stalls_delays_nobody_else() -> None:
@@ -174,7 +174,7 @@ def test_a_follower_whose_disk_stalls_delays_nobody_else() -> None:
         await made.settle(60.0)
         made.check()
 
-    run(18, story, in_memory=True)
+    run(18, story, **SMALL_STORES)
 
 
 @pytest.mark.parametrize("operation", ["sync", "write"])
@@ -202,7 +202,7 @@ def test_a_node_whose_log_fails_stops_and_acknowledges_nothing_after_that(operat
         made.check()
         await made.check_items()
 
-    run(16, story, in_memory=True)
+    run(16, story, **SMALL_STORES)
 
 
 @pytest.mark.rotating
@@ -220,7 +220,7 @@ def test_a_damaged_snapshot_is_none_after_a_power_cut() -> None:
         await made.settle()
         made.check()
 
-    run(17, story, in_memory=True)
+    run(17, story)
 
 
 @pytest.mark.rotating
@@ -276,4 +276,4 @@ def test_a_leader_deletes_its_snapshot_only_if_read_errors_last(failures, is_kep
         assert (errors, installed(made, away.name), not removed) == ([], 1, is_kept)
         made.check()
 
-    run(1, story, in_memory=True)
+    run(1, story)

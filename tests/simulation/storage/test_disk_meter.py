@@ -65,4 +65,4 @@ def test_the_entries_behind_a_halt_are_deferred():
         assert sizes["deferred"] == pytest.approx(len(PADDING["S"]), rel=0.2)
         assert 0 < sizes["items"] < sizes["deferred"] / 10
 
-    run_planted(story, in_memory=False)
+    run_planted(story)

@@ -14,7 +14,7 @@ from trizone.storagenode.state.commands.transactions import encode_finish
 
 def test_a_late_flush_does_not_apply_a_commit_whose_prepare_was_discarded():
     async def main():
-        cluster = SimulatedCluster(1, None, routers=1)
+        cluster = SimulatedCluster(1, small_stores=True, routers=1)
         await start(cluster, SimulatedClient(cluster, "client"))
         for hosted in [hosted for member in cluster.nodes for hosted in member.hosted_all()]:  # leaders and followers
             applied = hosted.partition.applied

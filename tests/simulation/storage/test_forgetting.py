@@ -11,8 +11,9 @@ import pytest
 from tests.simulation.control_plane.members import AutoAdmins
 from tests.simulation.faults.lost_writes import roll_back
 from tests.simulation.harness.cluster import CLUSTER_ID
+from tests.simulation.harness.copies import DiskImage
 from tests.simulation.harness.replicas import follower, leader
-from tests.simulation.harness.snapshot_cluster import run
+from tests.simulation.harness.snapshot_cluster import SMALL_STORES, run
 from tests.simulation.scenarios.forgetting import SAVED_SECONDS, Case, case_of, lose_newest_writes, run_case
 from tests.support.mutants.patches import replaced
 from tests.support.mutants.registry import Mutants
@@ -94,7 +95,7 @@ def test_an_endless_wait_ends_for_a_peer_whose_disk_was_replaced():
         await world.settle()
         await world.check_items()
 
-    run(12, story, in_memory=True, roll_call_seconds=inf)
+    run(12, story, roll_call_seconds=inf, **SMALL_STORES)
 
 
 @pytest.mark.rotating
@@ -118,7 +119,7 @@ def test_an_endless_wait_ends_for_a_replaced_node_whose_record_has_changed_since
         await asyncio.sleep(20)
         assert await world.put(40)
 
-    run(12, story, in_memory=True, roll_call_seconds=inf)
+    run(12, story, roll_call_seconds=inf, **SMALL_STORES)
 
 
 @pytest.mark.rotating_repeats
@@ -139,8 +140,8 @@ def test_after_a_crash_of_all_only_an_absent_zone_delays_the_service(power_lost,
         seconds.append(clock.time() - began)
         await world.check_items()
 
-    run(2, story, in_memory=True, roll_call_seconds=0)
-    run(2, story, in_memory=True)
+    run(2, story, roll_call_seconds=0, **SMALL_STORES)
+    run(2, story, **SMALL_STORES)
     assert seconds[1] - seconds[0] <= (5 if absent else 0.5)
 
 
@@ -157,7 +158,7 @@ def test_a_restarted_follower_acknowledges_nothing_while_an_attester_is_absent_a
         assert await world.put(1)
         assert list(map(problem_of, restarted.hosted_all())) == [None]
 
-    run(3, story, in_memory=True, roll_call_seconds=inf)
+    run(3, story, roll_call_seconds=inf)
 
 
 @pytest.mark.parametrize(("starts", "writes"), [(2, 0), (2, 1), (0, 1)])
@@ -165,7 +166,7 @@ def test_an_older_disk_in_a_healthy_cluster_stops_its_node_for_good(starts, writ
     async def story(world):
         await world.start()
         victim = world.node(follower(world))
-        older = deepcopy(victim.disk)
+        older = DiskImage(victim)
         for _ in range(starts):
             await victim.crash()
             victim.start()
@@ -179,7 +180,7 @@ def test_an_older_disk_in_a_healthy_cluster_stops_its_node_for_good(starts, writ
             assert await until(lambda: victim.down, 3)
             await asyncio.gather(*(member.crash(power_lost=True) for member in world.cluster.members))
 
-    run(4, story, in_memory=True)
+    run(4, story, **SMALL_STORES)
 
 
 @pytest.mark.parametrize("has_count", [True, False])
@@ -193,10 +194,10 @@ def test_a_node_that_has_lost_its_log_keeps_its_stores(has_count):
                 victim.disk.remove("data/flushes")
             victim.start()
             assert await until(lambda: victim.down, 3)
-        (ids,) = victim.memory_stores.existing()
-        assert victim.memory_stores.open(*ids).applied().items == len(world.acknowledged)
+        (ids,) = (stores := victim._stores()).existing()
+        assert stores.open(*ids).applied().items == len(world.acknowledged)
 
-    run(5, story, in_memory=True)
+    run(5, story)
 
 
 def test_a_node_keeps_committed_writes_that_the_others_have_gone_on_without():
@@ -213,7 +214,7 @@ def test_a_node_keeps_committed_writes_that_the_others_have_gone_on_without():
             assert reason in world.cluster.failures[0]
             await holder.crash(power_lost=True)
 
-    run(6, story, in_memory=True)
+    run(6, story, **SMALL_STORES)
 
 
 @pytest.mark.parametrize("is_one_moment", [True, False])
@@ -224,7 +225,7 @@ def test_a_cluster_whose_disks_are_all_restored_starts(is_one_moment):
         cluster, kept, disks = world.cluster, dict(world.acknowledged), []
         state = deepcopy(cluster.auto_admin._state)
         for node in cluster.nodes:
-            disks.append(deepcopy(node.disk))
+            disks.append(DiskImage(node))
             if not is_one_moment:
                 await world.write(2)
                 await asyncio.sleep(SAVED_SECONDS)
@@ -244,7 +245,7 @@ def test_a_cluster_whose_disks_are_all_restored_starts(is_one_moment):
         await world.check_items()
         assert all(node.up for node in cluster.nodes)
 
-    run(7, story, in_memory=True)
+    run(7, story)
 
 
 def test_a_new_leader_has_saved_the_count_of_its_voter():
@@ -259,7 +260,7 @@ def test_a_new_leader_has_saved_the_count_of_its_voter():
         assert FlushCounts(winner.disk, "data").heard.get(voter)
 
     with patch("trizone.cluster.flush_counts.SAVE_SECONDS", 1000):
-        run(10, story, in_memory=True)
+        run(10, story, **SMALL_STORES)
 
 
 async def test_a_periodic_or_failed_save_does_not_release_a_flush_from_saving():
@@ -420,4 +421,4 @@ def test_a_node_with_a_damaged_id_does_not_escape_its_attesters():
         assert await until(lambda: world.cluster.failures, 3)
         assert "identity.json names another node" in world.cluster.failures[0]
 
-    run(9, story, in_memory=True)
+    run(9, story)

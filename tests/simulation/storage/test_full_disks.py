@@ -11,9 +11,10 @@ from unittest.mock import patch
 import orjson
 import pytest
 
-from tests.simulation.harness.charged_stores import ChargedStores
+from tests.simulation.harness.charged_stores import charge_stores
 from tests.simulation.harness.replicas import follower, leader
 from tests.simulation.harness.snapshot_cluster import TABLE, run
+from tests.simulation.harness.stores import note_damage
 from tests.simulation.identity.world import operator_of
 from tests.support.waiting import until
 from trizone.api.http.messages import HttpRequest
@@ -22,6 +23,7 @@ from trizone.cluster.wire.replication_pb2 import SnapshotReply
 from trizone.storagenode.core.log_errors import LogCorrupt
 from trizone.storagenode.metrics import StorageNodeMetrics
 from trizone.storagenode.replicas.health import Damage
+from trizone.storagenode.replicas.young_stores import YOUNG_SECONDS
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.installer import RETRY_INTERVAL_S, Installer, _Fetch
 from trizone.storagenode.storage.snapshot_manifest import encode_manifest
@@ -43,10 +45,10 @@ def simulated(tables=(TABLE,), **options):
         def test(**arguments):
             async def whole(made):
                 for member in made.cluster.nodes:
-                    stores = ChargedStores(member.disk, member.clock.wall)
-                    member._stores = lambda stores=stores: stores
+                    charge_stores(member)
                 await made.start(tables)
                 await made.write(20)
+                await asyncio.sleep(YOUNG_SECONDS)  # the stores move to the disk
                 await made.settle()
                 await story(made, **arguments)
                 await free(made)
@@ -55,7 +57,7 @@ def simulated(tables=(TABLE,), **options):
                 made.check()
                 await made.check_items()
 
-            run(1, whole, in_memory=True, disk_reserve_bytes=RESERVE, **options)
+            run(1, whole, disk_reserve_bytes=RESERVE, **options)
 
         test.__signature__ = signature(story).replace(parameters=list(signature(story).parameters.values())[1:])
         return test
@@ -111,6 +113,14 @@ async def resumed(made):
 
 def files(member, folder):
     return [name for name in member.disk.files() if f"/{folder}/" in name]
+
+
+def stores(member, folder="partitions"):
+    return sorted(member.folder.glob(f"{folder}/*"))
+
+
+def size_of(store):
+    return sum(path.stat().st_size for path in store.iterdir())
 
 
 def trash_metric(member):
@@ -220,6 +230,7 @@ async def test_a_table_placed_before_the_full_disks_were_reported_waits_quietly(
     await fill(made.cluster.nodes, 0)
     await create(made, "new")
     assert (await call(made, "DescribeTable", TableName="new"))["Table"]["TableStatus"] == "CREATING"
+    await asyncio.sleep(0.1)  # the creation of the ledger times out just after the table's, with one warning
     logging.getLogger().addHandler(caplog.handler)
     with caplog.at_level(logging.INFO):
         await asyncio.sleep(5)
@@ -232,13 +243,13 @@ async def test_a_table_placed_before_the_full_disks_were_reported_waits_quietly(
 @simulated(partitions=3)
 async def test_a_replica_that_never_found_space_is_withdrawn_with_its_table(made):
     victim = made.cluster.nodes[0]
-    before = victim.disk.list("data/partitions")
+    before = stores(victim)
     await fill([victim], 0)
     await create(made, "new")
     await load(made, "new", 6)
     assert "TableDescription" in await call(made, "DeleteTable", TableName="new")
     assert await until(lambda: len(victim.node.topology.partitions) == 6, 5)  # with the ledger
-    assert victim.disk.list("data/partitions") == before
+    assert stores(victim) == before
 
 
 @pytest.mark.rotating
@@ -294,18 +305,18 @@ async def test_the_trash_is_emptied_by_need_and_by_age(made):
         await made.settle()
         await call(made, "DeleteTable", TableName=table)
         await asyncio.sleep(2)
-        kept += set(files(member, "trash")) - set(kept)
-    assert trash_metric(member) == sum(map(member.disk.size_of, kept)) > 60 * 8000
+        kept += set(stores(member, "trash")) - set(kept)
+    assert trash_metric(member) == sum(map(size_of, kept)) > 60 * 8000
     await fill([member], 3)
-    assert files(member, "trash") == kept[1:]
+    assert stores(member, "trash") == kept[1:]
     assert not member.node.short_of_space
-    member.clock.skew += TRASH_SECONDS - 60
+    trash, wall = member.node.space._stores._trash, member.agreed_clock.wall
+    trash._wall = lambda: wall() + TRASH_SECONDS - 60
     await asyncio.sleep(2)
-    assert trash_metric(member) == member.disk.size_of(kept[1])
-    member.clock.skew += 60
+    assert trash_metric(member) == size_of(kept[1])
+    trash._wall = lambda: wall() + TRASH_SECONDS
     await asyncio.sleep(2)
-    assert (files(member, "trash"), trash_metric(member), member.lives) == ([], 0, 1)
-    member.clock.skew -= TRASH_SECONDS
+    assert (stores(member, "trash"), trash_metric(member), member.lives) == ([], 0, 1)
 
 
 @simulated((TABLE, "gone"))
@@ -315,10 +326,10 @@ async def test_a_start_finishes_an_interrupted_drop(made):
     registry._custody.retire = lambda *_: made.cluster.start_work(member.crash())
     await call(made, "DeleteTable", TableName="gone")
     assert await until(lambda: member.down, 2)
-    assert len(files(member, "partitions")) == 3  # with the ledger
+    assert len(stores(member)) == 3  # with the ledger
     member.start()
     await made.settle()
-    assert (len(files(member, "partitions")), len(files(member, "trash"))) == (2, 1)
+    assert (len(stores(member)), len(stores(member, "trash"))) == (2, 1)
 
 
 @pytest.mark.parametrize("stop", ["clean", "killed"])
@@ -345,7 +356,7 @@ async def test_a_start_without_space_to_restore_a_snapshot_keeps_it(made):
     nodes = made.cluster.nodes
     for member in nodes:
         await member.crash(power_lost=True)
-        member.disk.remove_tree("data/partitions")
+        member._forget_stores()
     snapshots = [files(member, "snapshots") for member in nodes]
     assert all(snapshots)
     await fill(nodes, 0)
@@ -381,10 +392,9 @@ async def test_a_replacement_replica_survives_a_disk_that_fills_up_under_it(made
     lost, spare = made.node("node-a"), made.node("node-a2")
     await lost.crash()
     lost.lose_disk()
-    stores = ChargedStores(lost.disk, lost.clock.wall)
-    lost._stores = lambda: stores
+    charge_stores(lost)
     for member in (lost, spare):
-        member.disk.fault = lambda _, path, disk=member.disk: disk.fill(0) if f"/{folder}/" in path else None
+        member.disk.fault = lambda _, path, disk=member.disk: disk.fill(0) if f"/{folder}" in path else None
     lost.start()
     assert await until(lambda: lost.disk.capacity or spare.disk.capacity, 20)
     await asyncio.sleep(3)
@@ -481,6 +491,7 @@ def corrupt_log(member, hosted):
 
 
 def diverge(_, hosted):
+    note_damage(hosted.store)
     hosted.events.damaged(hosted, Damage.DIVERGED, "its sum differs")
 
 
@@ -539,7 +550,7 @@ async def test_a_repair_waits_for_space_rather_than_delete_a_snapshot_that_may_b
 @pytest.mark.rotating
 @simulated()
 async def test_a_repair_that_needs_the_space_of_its_useless_snapshot_succeeds_at_the_first_attempt(made):
-    member, _ = await damaged_with_room_for(made, 1.2, diverge)
+    member, _ = await damaged_with_room_for(made, 2.5, diverge)
     assert await until(lambda: member.node.upkeep.repairs.repaired, RETRY_INTERVAL_S)
 
 

@@ -41,7 +41,7 @@ def test_a_repair_keeps_its_snapshot_while_no_peer_offers_another():
         await world.settle()
         await world.check_items()
 
-    run(1, story, in_memory=True)
+    run(1, story)
 
 
 def test_an_idle_replica_with_a_trimmed_log_replaces_a_missing_snapshot():
@@ -50,12 +50,13 @@ def test_an_idle_replica_with_a_trimmed_log_replaces_a_missing_snapshot():
         node = world.node(follower(world))
         await node.crash()
         for name in node.disk.list("data/snapshots"):
+            node.disk.note_damage(f"data/snapshots/{name}")
             node.disk.remove(f"data/snapshots/{name}")
         node.start()
         assert await until(lambda: len(node.disk.list("data/snapshots")) == 2, 30)
         assert node.node.snapshots.installer.installed == 0
 
-    run(1, story, in_memory=True)
+    run(1, story)
 
 
 def test_starts_that_stop_at_a_read_error_do_not_count_as_crashes():
@@ -70,4 +71,4 @@ def test_starts_that_stop_at_a_read_error_do_not_count_as_crashes():
             assert await until(lambda: node.down, 5)
         assert stop_files.last_stop(node.disk, "data").trusted
 
-    run(1, story, in_memory=True)
+    run(1, story)

@@ -106,4 +106,4 @@ def test_a_retry_is_recognised_for_90_seconds_wherever_the_checks_fall(begins_s)
         await asyncio.sleep(61)
         assert not remembered(world)
 
-    run(1, story, in_memory=True)
+    run(1, story)

@@ -9,7 +9,9 @@ import orjson
 import pytest
 
 from tests.simulation.harness.replicas import damage_snapshots, follower, leader, numbers, replica
-from tests.simulation.harness.snapshot_cluster import TABLE, SnapshotCluster, run
+from tests.simulation.harness.snapshot_cluster import SMALL_STORES, TABLE, SnapshotCluster, run
+from tests.simulation.harness.stores import damage_row
+from tests.support.stored_rows import stored_rows
 from tests.support.waiting import until
 from trizone.api.http.messages import HttpRequest, HttpResponse
 from trizone.dynamo.keys import partition_hash
@@ -19,7 +21,6 @@ from trizone.storagenode.replicas.health import HealthState
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.lmdb_store import LmdbStore
-from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.row_sums import row_hash
 from trizone.storagenode.storage.store import StoreBroken, StoreFull, WriteBatch
 
@@ -31,11 +32,6 @@ KEY = "key-7"
 ROW = layout.ITEM + partition_hash("S", KEY)
 
 
-def rows_of(hosted: HostedReplica) -> dict[bytes, bytes]:
-    assert isinstance(hosted.store, MemoryStore)
-    return hosted.store._rows
-
-
 def key_of(hosted: HostedReplica) -> bytes:
     """The whole key of the item's row."""
     with closing(hosted.store.rows(ROW, ROW + b"\xff")) as found:
@@ -44,21 +40,15 @@ def key_of(hosted: HostedReplica) -> bytes:
 
 def hide(hosted: HostedReplica) -> None:
     """A row is there no more, and nothing says so."""
-    store, key = hosted.store, key_of(hosted)
-    if isinstance(store, MemoryStore):
-        store._put(key, None)
-    else:
-        assert isinstance(store, LmdbStore)
-        with store._on_disk()._lmdb.begin(write=True) as writing:
-            assert writing.delete(key)
+    damage_row(hosted.store, key_of(hosted), None)
 
 
 def flip(hosted: HostedReplica) -> None:
     """A bit of the item's body has flipped."""
-    rows, key = rows_of(hosted), key_of(hosted)
-    value = bytearray(rows[key])
+    key = key_of(hosted)
+    value = bytearray(stored_rows(hosted.store)[key])
     value[-5] ^= 1
-    rows[key] = bytes(value)
+    damage_row(hosted.store, key, bytes(value))
 
 
 async def repaired(made: SnapshotCluster, name: str, seconds: float = FOUND_SECONDS) -> None:
@@ -79,11 +69,8 @@ def is_right(made: SnapshotCluster, key: str, answer: HttpResponse) -> bool:
 
 
 @pytest.mark.rotating_repeats
-@pytest.mark.parametrize("in_memory", [True, False])
 @pytest.mark.parametrize("whose", [leader, follower])
-def test_a_hidden_row_is_found_and_comes_back_from_the_log(
-    whose: Callable[[SnapshotCluster], str], in_memory: bool
-) -> None:
+def test_a_hidden_row_is_found_and_comes_back_from_the_log(whose: Callable[[SnapshotCluster], str]) -> None:
     async def story(made: SnapshotCluster) -> None:
         await made.start()
         await made.write(40)
@@ -96,7 +83,7 @@ def test_a_hidden_row_is_found_and_comes_back_from_the_log(
         assert is_right(made, KEY, await get(made, KEY))
         made.check()
 
-    run(1, story, in_memory=in_memory, scrub_interval=INTERVAL)
+    run(1, story, scrub_interval=INTERVAL)
 
 
 def test_a_damaged_row_is_never_read_and_comes_back_from_the_snapshot() -> None:
@@ -115,7 +102,7 @@ def test_a_damaged_row_is_never_read_and_comes_back_from_the_snapshot() -> None:
         assert node is not None
         assert node.snapshots.installer.installed == 0
 
-    run(2, story, in_memory=True, scrub_interval=600.0)
+    run(2, story, scrub_interval=600.0, **SMALL_STORES)
 
 
 async def fill(made: SnapshotCluster) -> None:
@@ -141,7 +128,7 @@ def test_a_replica_whose_snapshot_is_damaged_too_gets_the_leaders() -> None:
         await made.settle()
         made.check()
 
-    run(3, story, in_memory=True, scrub_interval=INTERVAL)
+    run(3, story, scrub_interval=INTERVAL)
 
 
 @pytest.mark.rotating
@@ -166,7 +153,7 @@ def test_a_replica_is_mended_by_the_leaders_snapshot_while_clients_write() -> No
         await made.check_items()
 
     with patch.object(Flusher, "flushed", slowly):
-        run(9, story, in_memory=True, scrub_interval=INTERVAL)
+        run(9, story, scrub_interval=INTERVAL)
 
 
 def test_the_one_whole_replica_mends_the_two_others() -> None:
@@ -181,7 +168,7 @@ def test_the_one_whole_replica_mends_the_two_others() -> None:
         assert is_right(made, KEY, await get(made, KEY))
         made.check()
 
-    run(8, story, in_memory=True, scrub_interval=INTERVAL)
+    run(8, story, scrub_interval=INTERVAL, **SMALL_STORES)
 
 
 def test_a_row_damaged_everywhere_fails_at_once_and_the_rest_is_served() -> None:
@@ -213,7 +200,7 @@ def test_a_row_damaged_everywhere_fails_at_once_and_the_rest_is_served() -> None
             assert is_right(made, "key-8", await get(made, "key-8"))
         assert await made.put(1)  # writes go on as well
 
-    run(4, story, in_memory=True, scrub_interval=600.0)
+    run(4, story, scrub_interval=600.0, **SMALL_STORES)
 
 
 def test_the_replica_that_differs_from_two_others_is_made_anew() -> None:
@@ -223,9 +210,8 @@ def test_the_replica_that_differs_from_two_others_is_made_anew() -> None:
         await made.settle()
         for victim in (follower(made), leader(made)):
             store = replica(made, victim).store
-            assert isinstance(store, MemoryStore)
             # As if apply had gone wrong: rows and sum agree with each other, and with nobody else.
-            key, value = key_of(replica(made, victim)), rows_of(replica(made, victim))[key_of(replica(made, victim))]
+            value = store.row(key := key_of(replica(made, victim)))
             hide(replica(made, victim))
             store._sum.value = (store._sum.value - row_hash(key, value)) % (1 << 128)
             await made.write(1, keys=1)
@@ -235,7 +221,7 @@ def test_the_replica_that_differs_from_two_others_is_made_anew() -> None:
             made.check()
         assert is_right(made, KEY, await get(made, KEY))
 
-    run(5, story, in_memory=True, scrub_interval=INTERVAL)
+    run(5, story, scrub_interval=INTERVAL)
 
 
 @pytest.mark.parametrize("whose", [leader, follower])
@@ -245,14 +231,14 @@ def test_a_store_that_cannot_be_written_is_made_anew(whose: Callable[[SnapshotCl
         await made.write(30)
         await made.settle()
         victim = whose(made)
-        broken, write = replica(made, victim).store, MemoryStore.write
+        broken, write = replica(made, victim).store, LmdbStore.write
 
-        def refuse(store: MemoryStore, batch: WriteBatch) -> None:
+        def refuse(store: LmdbStore, batch: WriteBatch) -> None:
             if store is broken and batch.applied.position > 20 and not numbers(made, victim)[3]:
                 raise StoreBroken("MDB_CORRUPTED: Located page was wrong type")
             write(store, batch)
 
-        with patch.object(MemoryStore, "write", refuse):
+        with patch.object(LmdbStore, "write", refuse):
             await made.write(30)
             # The very same store is filled anew; from then on it may be written.
             node = made.node(victim).node
@@ -263,7 +249,7 @@ def test_a_store_that_cannot_be_written_is_made_anew(whose: Callable[[SnapshotCl
         made.check()
         await made.check_items()
 
-    run(6, story, in_memory=True, scrub_interval=600.0)
+    run(6, story, scrub_interval=600.0, **SMALL_STORES)
 
 
 @pytest.mark.parametrize("whose", [leader, follower])
@@ -273,16 +259,16 @@ def test_a_store_without_room_goes_on_once_there_is_some(whose: Callable[[Snapsh
         await made.write(30)
         await made.settle()
         victim = whose(made)
-        full, write, tries = replica(made, victim).store, MemoryStore.write, 0
+        full, write, tries = replica(made, victim).store, LmdbStore.write, 0
 
-        def refuse(store: MemoryStore, batch: WriteBatch) -> None:
+        def refuse(store: LmdbStore, batch: WriteBatch) -> None:
             nonlocal tries
             if store is full:
                 tries += 1
                 raise StoreFull("MDB_SHORT_WRITE")
             write(store, batch)
 
-        with patch.object(MemoryStore, "write", refuse):
+        with patch.object(LmdbStore, "write", refuse):
             await made.write(30)
             await made.check_items()
             assert leader(made) != victim
@@ -291,4 +277,4 @@ def test_a_store_without_room_goes_on_once_there_is_some(whose: Callable[[Snapsh
         made.check()
         await made.check_items()
 
-    run(7, story, in_memory=True, scrub_interval=600.0)
+    run(7, story, scrub_interval=600.0)

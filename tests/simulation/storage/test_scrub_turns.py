@@ -5,7 +5,7 @@ from unittest.mock import patch
 
 import pytest
 
-from tests.simulation.harness.snapshot_cluster import run
+from tests.simulation.harness.snapshot_cluster import SMALL_STORES, run
 from tests.support.waiting import until
 from trizone.storagenode.upkeep.scrub import Scrub
 from trizone.storagenode.upkeep.scrub_dates import FILE_NAME
@@ -52,7 +52,7 @@ def test_a_node_that_lives_shorter_than_a_round_checks_all_its_replicas():
         assert len(partitions) == PARTITIONS
 
     with patch.object(Scrub, "check", recorded):
-        run(1, story, partitions=PARTITIONS, in_memory=True, **SLOW)
+        run(1, story, partitions=PARTITIONS, **SLOW)
 
 
 @pytest.mark.parametrize("is_damaged", [False, True])
@@ -73,7 +73,7 @@ def test_the_oldest_age_outlasts_a_stop_and_falls_with_the_next_round(is_damaged
         assert await until(lambda: scrub.replicas_checked >= len(member.hosted_all()), 60)
         assert scrub.oldest_age_s < 30
 
-    run(2, story, partitions=PARTITIONS, in_memory=True, **SLOW)
+    run(2, story, partitions=PARTITIONS, **SLOW, **SMALL_STORES)
 
 
 def test_the_scrub_ends_although_a_stream_adds_rows_faster_than_its_rate():
@@ -94,4 +94,4 @@ def test_the_scrub_ends_although_a_stream_adds_rows_faster_than_its_rate():
         assert scrub.replicas_checked > before
 
     with patch("trizone.storagenode.snapshots.walking.SLICE_ROWS", 8):
-        run(3, story, in_memory=True, **SLOW | {"scrub_bytes_per_second": 100_000})
+        run(3, story, **SLOW | {"scrub_bytes_per_second": 100_000})

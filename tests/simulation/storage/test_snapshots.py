@@ -40,8 +40,7 @@ def log_size(made: SnapshotCluster, name: str) -> int:
 
 
 @pytest.mark.rotating_repeats
-@pytest.mark.parametrize("in_memory", [False, True])
-def test_a_follower_that_was_away_for_long_is_rebuilt_from_a_snapshot(in_memory: bool) -> None:
+def test_a_follower_that_was_away_for_long_is_rebuilt_from_a_snapshot() -> None:
     async def story(made: SnapshotCluster) -> None:
         await made.start()
         await made.write(50)
@@ -59,7 +58,7 @@ def test_a_follower_that_was_away_for_long_is_rebuilt_from_a_snapshot(in_memory:
         made.check()
         await made.check_items()
 
-    run(1, story, in_memory=in_memory)
+    run(1, story)
 
 
 def test_a_follower_that_was_away_for_a_moment_catches_up_from_the_log() -> None:

@@ -19,7 +19,9 @@ DELAY, PUTS = 0.1, 60
 
 
 async def _start(delay):
-    cluster = SimulatedCluster(1, None, routers=1, shape=Shape(partitions=1, settings={"second_follower_delay": delay}))
+    cluster = SimulatedCluster(
+        1, small_stores=True, routers=1, shape=Shape(partitions=1, settings={"second_follower_delay": delay})
+    )
     await started(cluster)
     client = SimulatedClient(cluster, "client")
     await make_table(client, table_definition(ACCOUNTS))

@@ -3,7 +3,6 @@
 import struct
 import threading
 from contextlib import suppress
-from copy import deepcopy
 from typing import Final
 
 from msgspec.structs import replace
@@ -13,6 +12,7 @@ from tests.simulation.faults.lasting import machines_in
 from tests.simulation.faults.lost_writes import roll_back
 from tests.simulation.faults.storm import Fault, Storm
 from tests.simulation.harness.cluster import Member, NodeMember
+from tests.simulation.harness.copies import DiskImage
 from tests.support.damage.pages import WRONG_TRANSACTIONS, Pages, change_last_transaction, damaged, put_back
 from trizone.storagenode.storage.checkpoints.record import CheckpointKind, kind_of
 
@@ -30,7 +30,7 @@ ROLL_CALL_S: Final = 30.0
 
 def damage_page(storm: Storm, node: Member | None) -> None:
     """Damage one of the node's stores, perhaps one that it is still building."""
-    if not _may_lose_data(storm, node) or node.folder is None:
+    if not _may_lose_data(storm, node):
         return
     if not (paths := sorted(path for path in node.folder.glob("partitions*/**/*.mdb") if path.name != "lock.mdb")):
         return
@@ -76,7 +76,7 @@ async def damaged_page(storm: Storm) -> None:
 
 async def damaged_checkpoint(storm: Storm) -> None:
     """After a power cut, the record of each checkpoint has a flipped bit."""
-    if (node := unlucky_node(storm)) is None or node.folder is None:
+    if (node := unlucky_node(storm)) is None:
         return
     await node.crash(power_lost=True)
     for record in sorted(node.folder.glob("partitions/*/checkpoint")) if node.down else ():
@@ -100,23 +100,18 @@ async def restored_disk(storm: Storm) -> None:
     """A running node's volume is copied, and later put back. A node that then refuses to start gets an empty one."""
     if (node := unlucky_node(storm)) is None:
         return
-    original, disk, store_disk = node.disk, deepcopy(node.disk), deepcopy(node.store_disk)
-    files = {path: path.read_bytes() for path in node.folder.rglob("*") if path.is_file()} if node.folder else {}
+    original, image = node.disk, DiskImage(node)
     if not await storm.last(0.05, 2.0) or not _may_lose_data(storm, node) or node.disk is not original:
         return
     await node.crash(power_lost=True)
     if not node.down:
         return
     storm.cluster.trace.note(f"{node.name} gets an older copy of its disk")
-    node._forget_stores()
-    for path, content in files.items():
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_bytes(content)
-    node.store_disk, disk.fault, disk.capacity = store_disk, None, None
     node._settings = replace(node._settings, roll_call_seconds=ROLL_CALL_S)
     storm.cluster.restored.add(node.name)
     storm.cluster.totals["restored disks"] += 1
-    roll_back(node, disk)
+    roll_back(node, image)
+    node.disk.fault = node.disk.capacity = None
 
 
 async def wiped_auto_admin(storm: Storm) -> None:
@@ -133,7 +128,7 @@ def _may_lose_data(storm: Storm, node: Member | None) -> bool:
 
 
 def _relies_on_checkpoints(node: NodeMember) -> bool:
-    records = node.folder.glob("partitions*/**/checkpoint") if node.folder else ()
+    records = node.folder.glob("partitions*/**/checkpoint")
     return any(kind_of(record.read_bytes()) is CheckpointKind.RELIED_ON for record in records)
 
 

@@ -52,7 +52,7 @@ class DiskCalls:
                 method = self._announcing(getattr(owner, name), target, operation_of)
                 patches.enter_context(patch.object(owner, name, method))
             patches.enter_context(patch("lmdb.open", partial(self._open_lmdb, lmdb.open)))
-            for disk in filter(None, (node.store_disk for node in self._cluster.nodes)):
+            for disk in (node.store_disk for node in self._cluster.nodes):
                 disk.before = lambda operation, _path: self._before(STORES, operation)
             yield
 
@@ -73,7 +73,7 @@ class DiskCalls:
         self._before_lmdb("open")
         environment = open_(path, **options)
         for node in self._cluster.nodes:  # by its path, since a fault that writes a row may open it too
-            if node.folder is not None and Path(path).is_relative_to(node.folder):
+            if Path(path).is_relative_to(node.folder):
                 node.open_files.callback(environment.close)
         return _FailingEnvironment(environment, self._before_lmdb)
 

@@ -4,7 +4,6 @@ import asyncio
 from collections import ChainMap
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import replace
-from pathlib import Path
 from typing import Final
 
 from tests.simulation.checkers.liveness import Bounds, liveness_violations
@@ -31,15 +30,15 @@ def run_swarm(seed: int, plan: SwarmPlan | None = None) -> Outcome:
     """Run one seed from beginning to end."""
     plan = plan or draw_swarm(seed)
     with lowered(ChainMap(*map(LOWERED.get, plan.thresholds))):
-        outcome = run_scenario(lambda folder: _Swarm(seed, plan, folder)).outcome()
+        outcome = run_scenario(lambda: _Swarm(seed, plan)).outcome()
     return replace(outcome, about=f"{outcome.about}; {plan}", scenario="swarm")
 
 
 class _Swarm(ItemScenario):
     _plan: SwarmPlan
 
-    def __init__(self, seed: int, plan: SwarmPlan, folder: Path) -> None:
-        super().__init__(seed, plan, folder)
+    def __init__(self, seed: int, plan: SwarmPlan) -> None:
+        super().__init__(seed, plan)
         self._changes_tables = False
         self._calls = DiskCalls(self.cluster)
         errors = DiskErrors(self.storm, self._calls, plan.focus)

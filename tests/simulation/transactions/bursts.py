@@ -19,8 +19,8 @@ PLAN = StormPlan(seconds=12, clients=2, think=(0.0, 0.5))
 class Bursts(Scenario):
     """Each transaction adds its name to three items, and counts itself in them."""
 
-    def __init__(self, seed, folder):
-        super().__init__(seed, PLAN, draw_shape(Random(f"{seed}/shape")), folder)
+    def __init__(self, seed):
+        super().__init__(seed, PLAN, draw_shape(Random(f"{seed}/shape")))
         self._random = self.cluster.random("bursts")
         self._items = {}
         self._acknowledged = set()

@@ -41,7 +41,7 @@ def test_the_first_transaction_succeeds_while_auto_admin_is_down(prepare, partit
         reply = await world.client.call_once("TransactWriteItems", {"TransactItems": puts})
         assert not reply.error, reply
 
-    run(1, story, partitions=partitions, in_memory=True)
+    run(1, story, partitions=partitions)
 
 
 @pytest.mark.extended
@@ -70,4 +70,4 @@ def test_the_ledger_is_not_added_to_a_catalog_that_is_older_than_the_nodes_copy(
         assert admin.service.topology.table_named(TABLE) == newest
         assert admin.service.topology.internal_table(ledger.PURPOSE) is not None
 
-    run(1, story, partitions=2, in_memory=True)
+    run(1, story, partitions=2)

@@ -47,7 +47,7 @@ def test_a_slow_coordinator_commits_at_its_first_attempt(monkeypatch):
     async def story(world):
         assert (await (await with_slow_prepares(world, 6))).status == 200
 
-    run(1, story, partitions=2, in_memory=True)
+    run(1, story, partitions=2)
 
 
 @pytest.mark.rotating_repeats
@@ -62,7 +62,7 @@ def test_the_items_of_a_coordinator_that_dies_or_hangs_become_free(dies_after, f
             await world.cluster.routers[0].crash()
         assert await until(lambda: not marks_left(world.cluster), free_within, step=0.1)
 
-    run(1, story, partitions=2, in_memory=True)
+    run(1, story, partitions=2)
 
 
 def test_a_retry_is_not_held_up_by_a_dead_attempt_while_leaders_keep_changing():
@@ -84,4 +84,4 @@ def test_a_retry_is_not_held_up_by_a_dead_attempt_while_leaders_keep_changing():
         changing.cancel()
         assert answers == [b"{}"] * 7
 
-    run(1, story, partitions=2, in_memory=True)
+    run(1, story, partitions=2)

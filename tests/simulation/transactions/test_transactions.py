@@ -1,9 +1,7 @@
 """Transactions while everything breaks, and while one thing breaks at every step of theirs."""
 
 import asyncio
-import tempfile
 from collections.abc import Coroutine, Iterator
-from pathlib import Path
 from typing import Any
 
 import orjson
@@ -55,10 +53,9 @@ def test_without_its_mutant_a_plan_finds_nothing(plan):
 @pytest.mark.rotating_repeats
 @pytest.mark.parametrize("victim", ["router", "node-a", "node-b", "node-c"])
 def test_a_crash_at_any_step_leaves_a_transaction_whole(victim: str) -> None:
-    with tempfile.TemporaryDirectory(prefix="trizone-simulation-") as folder:
-        cluster = SimulatedCluster(1, Path(folder), routers=2)
-        with cluster.agreed.watch():
-            answers = run_virtual(_crash_at_every_step(cluster, victim))
+    cluster = SimulatedCluster(1, routers=2)
+    with cluster.agreed.watch():
+        answers = run_virtual(_crash_at_every_step(cluster, victim))
     assert answers[-1] == "200", "the steps do not reach to the end of the transaction"
     if victim == "router":
         assert answers[:5] == ["no answer"] * 5, "the steps do not begin before the transaction's end"

@@ -136,7 +136,7 @@ class BugBed:
         assert all(member.up and member.node.tasks.error is None for member in self.cluster.nodes)
 
 
-def run_planted(story, *, encrypted=False, in_memory=True, **settings):
+def run_planted(story, *, encrypted=False, **settings):
     """Run `story(bed)`, which begins with the item "first". The planted error must occur, and no other."""
 
     async def whole(world):
@@ -150,4 +150,4 @@ def run_planted(story, *, encrypted=False, in_memory=True, **settings):
         assert {each.partition(": ")[2] for each in world.cluster.failures} == {repr(PlantedError(POISON))}
 
     with expecting_errors():
-        run(1, whole, in_memory=in_memory, expected_errors=("PlantedError",), **settings)
+        run(1, whole, expected_errors=("PlantedError",), **settings)

@@ -167,7 +167,7 @@ def test_a_row_that_no_snapshot_can_read_does_not_pin_the_log():
         await bed.shows("snapshots", 3)
         assert all(each.replica.first_position > 1 for each in bed.replicas())
 
-    run_planted(story, in_memory=False)
+    run_planted(story)
 
 
 @pytest.mark.rotating
@@ -198,4 +198,4 @@ def test_no_periodic_job_ends_a_node():
         }
         assert await bed.ids() == {"first", "second"}
 
-    run_planted(story, in_memory=False, scrub_interval=4.0, stream_shard_seconds=4.0, stream_retention=10.0)
+    run_planted(story, scrub_interval=4.0, stream_shard_seconds=4.0, stream_retention=10.0)

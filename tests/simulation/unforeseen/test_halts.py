@@ -70,7 +70,7 @@ def test_a_bad_entry_halts_its_partition_until_a_restart_with_mended_code(bug):
         assert await bed.ids() == {"first", POISON}
         assert not bed.incidents()
 
-    run_planted(story, in_memory=False)
+    run_planted(story)
 
 
 @pytest.mark.rotating
@@ -90,7 +90,7 @@ def test_the_log_is_trimmed_past_a_halted_partition_which_keeps_its_entries_over
         assert await until(lambda: not bed.incidents(), 60)
         assert await bed.ids() == {"first", POISON}
 
-    run_planted(story, in_memory=False)
+    run_planted(story)
 
 
 @pytest.mark.rotating
@@ -108,7 +108,7 @@ def test_a_halted_partition_whose_stores_take_nothing_does_not_pin_the_log_and_l
         await bed.restart(power_lost=True)
         await bed.comes_to_hold({"first", *"abc", POISON}, ConsistentRead=True)
 
-    run_planted(story, in_memory=False, large_store_bytes=large_store_bytes)
+    run_planted(story, large_store_bytes=large_store_bytes)
 
 
 @pytest.mark.rotating
@@ -131,7 +131,7 @@ def test_an_error_on_one_replica_gets_one_rebuild(role, bug):
         assert (hosted.is_halted, bed.rebuilds(), len(await bed.ids())) == (True, 1, 4)
         assert waiting_for(member.node), "a faulty release would roll on to the other nodes"
 
-    run_planted(story, in_memory=False)
+    run_planted(story)
 
 
 @pytest.mark.slow
@@ -148,7 +148,7 @@ def test_a_replica_that_stays_halted_beside_a_busy_leader_takes_bounded_space(bu
         assert hosted.is_halted
         assert hosted.partition.deferred_bytes + hosted.applying.size < 1.5 * SMALL["log_bytes_max"]
 
-    run_planted(story, in_memory=False)
+    run_planted(story)
 
 
 @pytest.mark.rotating
@@ -258,7 +258,7 @@ def test_a_node_starts_although_a_state_machine_cannot_be_loaded():
         await bed.others_work()
         await bed.fails("halted", "GetItem", Key=KEY)
 
-    run_planted(story, in_memory=False)
+    run_planted(story)
 
 
 def test_neither_the_report_nor_the_log_shows_an_encrypted_item():
@@ -273,7 +273,7 @@ def test_neither_the_report_nor_the_log_shows_an_encrypted_item():
         await bed.restart()
         assert await bed.ids() == {"first", POISON}
 
-    run_planted(story, encrypted=True, in_memory=False)
+    run_planted(story, encrypted=True)
 
 
 def test_an_error_of_the_shared_log_still_stops_the_node():

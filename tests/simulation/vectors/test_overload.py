@@ -39,7 +39,7 @@ class SlowThread:
 
 async def searched(partitions, count, pause_s, score_seconds):
     """The answers to `count` searches, and how many partitions were scored for them."""
-    cluster, answers = SimulatedCluster(1, None, shape=Shape(partitions=partitions)), Counter()
+    cluster, answers = SimulatedCluster(1, small_stores=True, shape=Shape(partitions=partitions)), Counter()
     await started(cluster)
     await make_table(SimulatedClient(cluster, "operator"), TABLE)
     nodes, thread = [member.node.assembly.serving.searches for member in cluster.nodes], SlowThread(score_seconds)

@@ -17,7 +17,7 @@ from trizone.storagenode.vectors.search import VectorSearch
 pytestmark = pytest.mark.extended
 
 CALM = VectorsPlan(
-    seconds=4.0, think=(0.0, 0.01), weights={"hand over": 1.0}, in_memory=True, shape=Shape(split_pause=(0.5, 2.0))
+    seconds=4.0, think=(0.0, 0.01), weights={"hand over": 1.0}, small_stores=True, shape=Shape(split_pause=(0.5, 2.0))
 )
 
 

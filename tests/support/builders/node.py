@@ -8,11 +8,11 @@ from typing import Any
 
 import msgspec
 
+from tests.support.builders.stores import move_in, scratch_stores
 from tests.support.fakes.router import CLUSTER
 from tests.support.samples.partition import TABLE
 from tests.support.simulated.disk import SimulatedDisk
 from tests.support.simulated.machine import SeededRandom, SimulatedClock
-from tests.support.simulated.stores import MemoryStores
 from trizone.cluster.catalog.topology import CatalogTable, CatalogUpdate, NodePlace, Partition, ReplicaPlace
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.net.memory_transport import MemoryNetwork, MemoryTransport
@@ -67,7 +67,7 @@ class LoneNode(StorageNode):
         seams = Seams(
             clock=clock or SimulatedClock(),
             disk=self.disk,
-            stores=MemoryStores(),
+            stores=scratch_stores(),
             transport=transport or SilentTransport(),
             random=SeededRandom(node),
             log_executor=InlineExecutor(),
@@ -113,7 +113,10 @@ class LoneNode(StorageNode):
         record = _partition_record(partition_id, table, log_only_node)
         self.learn(tables=(CatalogTable(table),), partitions=(record,))
         own = replica_id(self.identity.node, partition_id)
-        store = store or self.parts.stores.open(partition_id, own)
+        if store is None:
+            store = self.parts.stores.open(partition_id, own)
+        elif not store._environment.path:
+            move_in(store, self.parts.stores, partition_id, own)
         applied = store.applied()
         self.log.open_partition(partition_id, own)
         log = LogSummary()

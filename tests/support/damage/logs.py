@@ -4,8 +4,8 @@ import shutil
 from contextlib import closing
 from random import Random
 
+from tests.support.builders.stores import scratch_stores
 from tests.support.damage.pages import put_back
-from tests.support.simulated.stores import MemoryStores
 from trizone.cluster.flush_counts import FlushCounts
 from trizone.cluster.runtime.local_disk import UnsyncedDisk
 from trizone.cluster.settings import StorageNodeSettings
@@ -81,7 +81,7 @@ class LogTrials:
         settings = StorageNodeSettings(
             cluster_id="c", name="a", zone="a", auto_admins=(), data=str(self._node), log_segment_bytes=64 << 10
         )
-        return open_log(UnsyncedDisk(), settings, Identity("c", 1, 2), MemoryStores(), counts)
+        return open_log(UnsyncedDisk(), settings, Identity("c", 1, 2), scratch_stores(), counts)
 
     def outcome(self, damage, random):
         shutil.rmtree(self._node)

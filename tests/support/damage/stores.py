@@ -20,8 +20,7 @@ from trizone.dynamo.change import encode_change
 from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.large_stores import LargeStores
-from trizone.storagenode.storage.lmdb_store import LmdbStore
-from trizone.storagenode.storage.memory_store import MemoryStore
+from trizone.storagenode.storage.lmdb_store import LmdbStore, memory_store
 from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.storage.row_sums import verify_row
 from trizone.storagenode.storage.store import Applied, WriteBatch
@@ -109,7 +108,7 @@ class StoreTrials:
         self._large = LargeStores(0, lambda: deflates)
         self._folder, self._file = folder / "store", folder / "store" / "data.mdb"
         self._folder.mkdir()
-        store, model = LmdbStore(str(self._folder), 1, 1, large=self._large), MemoryStore()
+        store, model = LmdbStore(str(self._folder), 1, 1, large=self._large), memory_store()
         for position in range(1, WRITES + 1):
             store.write(self._batch_at(position))
             model.write(self._batch_at(position))

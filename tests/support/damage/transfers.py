@@ -9,8 +9,7 @@ from tests.support.damage.stores import OLDER, READS, WRITES, batch_at
 from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.storage.file_pieces import FileCheck, is_piece
 from trizone.storagenode.storage.integrity.verification import Verification
-from trizone.storagenode.storage.lmdb_store import LmdbStore
-from trizone.storagenode.storage.memory_store import MemoryStore
+from trizone.storagenode.storage.lmdb_store import LmdbStore, memory_store
 
 ON_THE_WAY = ("flipped", "truncated", "zeroed", "another piece")
 DAMAGES = [
@@ -44,7 +43,7 @@ class TransferTrials:
     def __init__(self, folder):
         self._folder, self._copy = folder / "sender", folder / "received.mdb"
         self._folder.mkdir()
-        self._file, model = self._folder / "data.mdb", MemoryStore()
+        self._file, model = self._folder / "data.mdb", memory_store()
         with closing(LmdbStore(str(self._folder), 1, 1)) as store:
             for position in range(1, WRITES + 1):
                 store.write(batch_at(position))

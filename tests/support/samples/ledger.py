@@ -13,7 +13,7 @@ from trizone.replication.messages import NORMAL, Entry
 from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.writes.decisions import Answer, Propose
-from trizone.storagenode.storage.memory_store import MemoryStore
+from trizone.storagenode.storage.lmdb_store import LmdbStore, memory_store
 
 NOW = 1_800_000_000_000
 ONE, A, B = identity("transaction"), identity("a"), identity("b")
@@ -24,8 +24,8 @@ ITEMS = (ItemLocation(7, b"h" * 16 + b"key"), ItemLocation(8, b"i" * 16))
 class LedgerPartition:
     """The ledger's only partition."""
 
-    def __init__(self, store: MemoryStore | None = None) -> None:
-        self._partition = PartitionMachine(MemoryStore() if store is None else store)
+    def __init__(self, store: LmdbStore | None = None) -> None:
+        self._partition = PartitionMachine(memory_store() if store is None else store)
         self._position = 0
         self._apply(commands.encode_schema(encode_table(ledger.ledger_table(0.0))))
 

@@ -14,7 +14,7 @@ from trizone.dynamo.values import AttributeValue, Item, dump, load
 from trizone.replication.messages import FIRST_OF_EPOCH, NORMAL, Entry
 from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.partition import Answer, PartitionMachine, Propose, Repeat
-from trizone.storagenode.storage.memory_store import MemoryStore
+from trizone.storagenode.storage.lmdb_store import memory_store
 from trizone.storagenode.storage.store import Store
 
 TABLE = Table(
@@ -52,7 +52,7 @@ class Leader:
     """Decides and applies, with positions counted up as a log would."""
 
     def __init__(self, store: Store | None = None, table: Table = TABLE, **options: int) -> None:
-        self.store = store or MemoryStore()
+        self.store = store or memory_store()
         self.partition = PartitionMachine(self.store, **options)
         self.position = self.partition.applied.position
         self.log: list[Entry] = []

@@ -2,7 +2,7 @@
 
 from trizone.storagenode.state.lineage import Birth, SealCommand, birth_batch, encode_seal, load_lineage
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.memory_store import MemoryStore
+from trizone.storagenode.storage.lmdb_store import memory_store
 from trizone.storagenode.storage.range_copy import RangeCopy, Target
 
 
@@ -12,7 +12,7 @@ def seal_entry(split, keys, position, wall_ms=1_000):
 
 def child_store(sealed, parent, keys):
     """The first state of the child that owns `keys`."""
-    store, seal = MemoryStore(), load_lineage(sealed).seal
+    store, seal = memory_store(), load_lineage(sealed).seal
     copy = RangeCopy(sealed, [Target(store, keys)], layout.VERSIONS.keys() - {layout.CHANGE})
     while not copy.complete:
         copy.step()

@@ -18,8 +18,6 @@ ALLOWED = {
     "Replicas._add": "only for a store that is damaged between its creation and its first read",
     "StorageNode._spare_stores": "the node is ending",
     "StorageNode._give_up": "the node is ending",
-    "ChargedStore.write": "its allocation stands for LMDB's buffered write",
-    "ChargedStores.begin": "a real store begins in memory",
 }
 """The functions that may wait for the disk, each with its reason."""
 _IS_IN_THREAD = ContextVar("is_in_thread", default=False)

@@ -9,10 +9,10 @@ from unittest.mock import patch
 import pytest
 
 from tests.support.builders.node import LoneNode, acknowledge, receive
+from tests.support.builders.stores import scratch_stores
 from tests.support.samples.partition import leader_with_an_item
 from tests.support.simulated.disk import SimulatedDisk
 from tests.support.simulated.machine import SimulatedClock, SimulatedExecutor
-from tests.support.simulated.stores import MemoryStores
 from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.simulated.virtual_time import in_virtual_time
 from trizone.cluster.runtime.ballast import Ballast
@@ -43,7 +43,7 @@ def full_disk():
     """A disk that holds nothing but a ballast of 64 blocks."""
     disk = SimulatedDisk(capacity=64 * BLOCK)
     settings = StorageNodeSettings(cluster_id="c", name="n", zone="z", data=".", log_segment_bytes=256 * BLOCK)
-    space = DiskSpace(settings, disk, MemoryStores(), SimulatedClock())
+    space = DiskSpace(settings, disk, scratch_stores(), SimulatedClock())
     space.ballast.fill()
     return disk, space
 
@@ -121,7 +121,7 @@ def test_attempts_to_start_on_a_full_disk_do_not_count_as_crashes():
         if len(stops) < 8:
             raise OSError(errno.ENOSPC, "full")
 
-    space = DiskSpace(settings, disk, MemoryStores(), SimulatedClock())
+    space = DiskSpace(settings, disk, scratch_stores(), SimulatedClock())
     run_virtual(when_there_is_room(start, lambda: None, SimulatedExecutor(Random(1)), space, disk, "data"))
     assert stops == [stop_files.LastStop.PROCESS_CRASHED] * 8
 
@@ -151,7 +151,7 @@ async def test_space_is_ample_with_a_gibibyte_to_spare_and_the_whole_ballast(
     disk = SimulatedDisk(capacity=capacity)
     disk.make_directory("data")
     settings = StorageNodeSettings(cluster_id="c", name="n", zone="z", data="data", log_segment_bytes=segment_bytes)
-    space = DiskSpace(settings, disk, MemoryStores(), SimulatedClock())
+    space = DiskSpace(settings, disk, scratch_stores(), SimulatedClock())
     space.ballast.fill()
     space.measure(log_is_short=log_is_short)
     assert space.is_ample() == ample
@@ -226,7 +226,7 @@ async def test_the_ballast_grows_with_the_segments_once_there_is_room_and_space_
     disk, segment_bytes = SimulatedDisk(), 4 << 20
     disk.make_directory("data")
     settings = StorageNodeSettings(cluster_id="c", name="n", zone="z", data="data")
-    space = DiskSpace(settings, disk, MemoryStores(), SimulatedClock())
+    space = DiskSpace(settings, disk, scratch_stores(), SimulatedClock())
     running = asyncio.create_task(space.run(InlineExecutor(), lambda: segment_bytes))
     seen = []
     for mib, capacity in ((4, None), (8, 70 << 20), (8, None), (4, None)):

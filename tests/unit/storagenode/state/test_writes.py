@@ -13,7 +13,7 @@ from trizone.dynamo.values import AttributeValue, Item, load
 from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.partition import Answer, PartitionMachine, Propose, Repeat
 from trizone.storagenode.state.writes.unwritten_answers import GENERATION_ANSWERS, GENERATION_BYTES, UnwrittenAnswers
-from trizone.storagenode.storage.memory_store import MemoryStore
+from trizone.storagenode.storage.lmdb_store import memory_store
 from trizone.storagenode.storage.store import WriteBatch
 
 ONE: dict[str, AttributeValue] = {":one": {"N": "1"}}
@@ -181,7 +181,7 @@ def test_operations_are_remembered_by_whoever_applied_them_and_over_a_restart() 
     leader = Leader()
     request = put(item("a", 1), operation_id=99)
     leader.decide(request)
-    follower = PartitionMachine(MemoryStore())
+    follower = PartitionMachine(memory_store())
     follower.apply(leader.log)
     assert isinstance(follower.decide(request, NOW_MS, leader.position + 1), Repeat)
     leader.apply()

@@ -1,16 +1,13 @@
-"""Makes each kind of store."""
+"""Makes stores, and writes and reads their items."""
 
 from pathlib import Path
 
-from tests.support.simulated.stores import MemoryStores
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.store import Applied, Store, Stores, WriteBatch
 
 
-def make_stores(kind: str, path: Path) -> Stores:
-    if kind == "memory":
-        return MemoryStores()
+def make_stores(path: Path) -> Stores:
     return LmdbStores(LocalDisk(), str(path / "partitions"), str(path / "trash"), lambda: 0.0)
 
 

@@ -19,9 +19,9 @@ from trizone.storagenode.storage.store import (
 )
 
 
-@pytest.fixture(params=["lmdb", "memory"])
-def stores(request: pytest.FixtureRequest, tmp_path: Path) -> Stores:
-    return make_stores(request.param, tmp_path)
+@pytest.fixture
+def stores(tmp_path: Path) -> Stores:
+    return make_stores(tmp_path)
 
 
 def test_a_copy_restores_to_the_same_rows_as_another_replica(stores: Stores) -> None:
@@ -68,7 +68,7 @@ def test_a_restored_store_takes_the_place_of_one_in_use(stores: Stores) -> None:
 
 
 def test_abandoned_copies_free_their_reader_slots_without_a_garbage_collection(tmp_path: Path) -> None:
-    store = make_stores("lmdb", tmp_path).open(1, 2)
+    store = make_stores(tmp_path).open(1, 2)
     fill(store, 0, 3000)
     with without_garbage_collection():
         for _ in range(200):  # LMDB has 126 slots
@@ -90,7 +90,7 @@ def test_a_copy_that_is_cut_short_is_refused(stores: Stores) -> None:
 
 
 def test_a_store_is_no_copy_of_another_partition(tmp_path: Path) -> None:
-    stores = make_stores("lmdb", tmp_path)
+    stores = make_stores(tmp_path)
     store = stores.open(1, 2)
     fill(store, 0, 10)
     restoration = stores.restore(7, 9)
@@ -118,7 +118,7 @@ def test_closing_a_store_ends_its_copies(stores: Stores) -> None:
 
 
 def test_space_tells_what_is_free_in_the_file(tmp_path: Path) -> None:
-    stores = make_stores("lmdb", tmp_path)
+    stores = make_stores(tmp_path)
     store = stores.open(1, 2)
     fill(store, 0, 2000)
     full = store.space()
@@ -133,7 +133,7 @@ def test_space_tells_what_is_free_in_the_file(tmp_path: Path) -> None:
 
 
 def test_a_copy_learns_that_its_store_was_closed(tmp_path: Path) -> None:
-    store = make_stores("lmdb", tmp_path).open(1, 2)
+    store = make_stores(tmp_path).open(1, 2)
     fill(store, 0, 3000)
     copy = store.copy()
     copy.read(10)
@@ -143,7 +143,7 @@ def test_a_copy_learns_that_its_store_was_closed(tmp_path: Path) -> None:
 
 
 def test_a_restoration_that_is_discarded_during_a_write_leaves_nothing(tmp_path, monkeypatch):
-    stores = make_stores("lmdb", tmp_path)
+    stores = make_stores(tmp_path)
     fill(store := stores.open(1, 2), 0, 10)
     data, restoration = read_all(store.copy(packed=True)), stores.restore(1, 3)
     discarding, allocate = threading.Thread(target=restoration.discard), lmdb_restoration.allocate_lock_file

@@ -63,7 +63,7 @@ class Node:
     """Stores that are all large, and deflate while `deflates` is set."""
 
     def __init__(self, folder, closed):
-        self.stores, self._closed, self.deflates = make_stores("lmdb", folder), closed, True
+        self.stores, self._closed, self.deflates = make_stores(folder), closed, True
         self.stores.large = LargeStores(1, lambda: self.deflates)
 
     def open(self, partition=1):

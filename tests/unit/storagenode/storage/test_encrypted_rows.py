@@ -5,7 +5,8 @@ from itertools import product
 
 import pytest
 
-from tests.support.stored_rows import CIPHER, KEYS, TABLE, keys
+from tests.support.stored_rows import CIPHER, KEYS, TABLE, keys, overwrite
+from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.wire.storage_pb2 import Query
 from trizone.dynamo import codec
 from trizone.dynamo.change import encode_change
@@ -19,8 +20,7 @@ from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.query import PartitionPage, run_slice
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.integrity.verification import Verification
-from trizone.storagenode.storage.lmdb_store import LmdbStore
-from trizone.storagenode.storage.memory_store import MemoryStore
+from trizone.storagenode.storage.lmdb_store import LmdbStore, memory_store
 from trizone.storagenode.storage.store import Applied, WriteBatch
 
 SECRET = b"a secret value"
@@ -49,25 +49,19 @@ def rows(store):
 
 @pytest.fixture(params=["lmdb", "memory"])
 def store(request, tmp_path):
-    with closing(LmdbStore(str(tmp_path), 1, 1) if request.param == "lmdb" else MemoryStore()) as opened:
+    later_on = LocalDisk() if request.param == "memory" else None
+    with closing(LmdbStore(str(tmp_path), 1, 1, later_on=later_on)) as opened:
         opened.keys = keys()
         yield opened
 
 
-def overwrite(store, key, value):
-    if isinstance(store, MemoryStore):
-        store._put(key, value)
-    else:
-        store._environment.write(lambda writing: writing.put(key, value) if value else writing.delete(key), list)
-
-
 def stored(store, key):
-    return store._rows[key] if isinstance(store, MemoryStore) else store._environment.get(key, store._verify)
+    return store._environment.get(key, store._verify)
 
 
 @pytest.mark.parametrize("encrypts", [True, False])
 def test_callers_see_plain_rows_and_sums_and_a_copy_shows_none(store, encrypts):
-    plain = MemoryStore()
+    plain = memory_store()
     for each, flag in ((store, encrypts), (plain, False)):
         each.write(batch(encrypts=flag))
         each.write(WriteBatch(Applied(2), items={b"a": None, b"b": item(b"b", 2), b"c": item(b"c", 2)}))
@@ -104,7 +98,7 @@ def test_a_query_returns_its_range_and_fails_at_any_damaged_byte(store, reverse)
 
 @pytest.mark.parametrize("index", [0, 1])
 def test_queries_page_as_in_a_plain_store(store, index):
-    plain, names = MemoryStore(), [b"%03d" % number for number in range(150)]
+    plain, names = memory_store(), [b"%03d" % number for number in range(150)]
     entries = {key: item(key) for name in names for number in (1, 2) if (key := layout.index_key(number, name))}
     for each in (plain, store):
         items = {name: item(name) for name in names}
@@ -143,7 +137,7 @@ def entries(count):
 
 @pytest.mark.parametrize("applied_first", [0, 3])
 def test_deferred_entries_add_up_to_the_same_state_although_their_replay_is_interrupted(store, applied_first):
-    log, direct = entries(3 * STEP_ENTRIES), MemoryStore()
+    log, direct = entries(3 * STEP_ENTRIES), memory_store()
     direct.keys = keys()
     PartitionMachine(direct).apply(log)
     PartitionMachine(store).apply(log[:applied_first])

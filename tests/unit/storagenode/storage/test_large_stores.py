@@ -21,7 +21,7 @@ THRESHOLD = 100_000
     ],
 )
 def test_a_store_is_large_by_its_items_or_its_file_and_stays_so(tmp_path, batch, is_large):
-    stores = make_stores("lmdb", tmp_path)
+    stores = make_stores(tmp_path)
     stores.large = LargeStores(THRESHOLD)
     with closing(stores.open(1, 1)) as store:
         assert not store.is_large

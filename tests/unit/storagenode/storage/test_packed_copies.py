@@ -16,7 +16,7 @@ from trizone.storagenode.storage.store import Applied, ReadInterrupted, StoreBro
 
 @pytest.fixture
 def stores(tmp_path):
-    return make_stores("lmdb", tmp_path)
+    return make_stores(tmp_path)
 
 
 def filled(stores, value, count=600):

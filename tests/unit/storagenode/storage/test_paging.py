@@ -22,8 +22,7 @@ from trizone.storagenode.state.changes.archive_reads import item_slice
 from trizone.storagenode.state.changes.slices import expect_changes, read_changes
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.integrity.verification import Verification, expect_step
-from trizone.storagenode.storage.lmdb_store import LmdbStore
-from trizone.storagenode.storage.memory_store import MemoryStore
+from trizone.storagenode.storage.lmdb_store import LmdbStore, memory_store
 from trizone.storagenode.storage.paging.lookups import CHECKS_AFTER_MISS, RowAccess, RowRange
 from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.storage.paging.tree import TreeSearch, TreeShape
@@ -151,7 +150,7 @@ def test_a_rehearsal_finds_rows_that_depend_on_other_rows(cold):
 
 
 def test_each_step_of_a_copy_through_several_kinds_of_rows(cold):
-    copy = RangeCopy(cold.store, [Target(MemoryStore(), ALL_KEYS)], [layout.META, layout.ITEM, layout.CHANGE])
+    copy = RangeCopy(cold.store, [Target(memory_store(), ALL_KEYS)], [layout.META, layout.ITEM, layout.CHANGE])
     copy.step(lambda _: 1)  # the forecast of the first step would fetch every kind
     scaled = partial(mul, 5)  # so that the last step of the items has room for many changes
     while not copy.complete:

@@ -9,6 +9,7 @@ import msgspec
 import pytest
 
 from tests.support.samples.partition import INDEXED, TABLE, Leader, item, key
+from tests.support.stored_rows import overwrite
 from tests.support.tiers import tiered
 from trizone.cluster.key_range import ALL_KEYS, KeyRange, Split
 from trizone.cluster.runtime.local_disk import LocalDisk
@@ -19,8 +20,8 @@ from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.lineage import Birth, SealCommand, birth_batch, encode_seal
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.storage import layout, range_copy
+from trizone.storagenode.storage.lmdb_store import memory_store
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
-from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.range_copy import KEYED, RangeCopy, SourceDamaged, Target
 from trizone.storagenode.storage.row_sums import ALL, sum_of
 from trizone.storagenode.storage.store import WriteBatch
@@ -56,7 +57,7 @@ def test_halves_copied_during_writes_equal_partitions_that_got_only_their_own_wr
     monkeypatch.setattr(range_copy, "STEP_ROWS", 3)
     random, table = Random(seed), msgspec.structs.replace(INDEXED, ttl_attribute="b")
     parent, *twins = (Leader(table=table) for _ in range(3))
-    stores = MemoryStore(), MemoryStore()
+    stores = memory_store(), memory_store()
     copy = RangeCopy(parent.store, list(map(Target, stores, HALVES)), INHERITED)
     parent.partition.observers.append(copy.mirror)
     for turn in range(300):
@@ -80,7 +81,7 @@ def test_halves_copied_during_writes_equal_partitions_that_got_only_their_own_wr
 def test_progress_rises_evenly_to_the_size_of_the_pages_however_empty_they_are(monkeypatch):
     monkeypatch.setattr(range_copy, "STEP_ROWS", 10)
     source = leader_with({f"p{number}": 1 for number in range(100)}).store
-    copy, passed = RangeCopy(source, [Target(MemoryStore(), half) for half in HALVES], [layout.ITEM]), []
+    copy, passed = RangeCopy(source, [Target(memory_store(), half) for half in HALVES], [layout.ITEM]), []
     while not copy.complete:
         copy.step()
         passed.append(copy.passed_bytes(1_000_000))
@@ -91,7 +92,7 @@ def test_progress_rises_evenly_to_the_size_of_the_pages_however_empty_they_are(m
 def test_a_staged_half_opens_as_another_partition(tmp_path):
     stores = LmdbStores(LocalDisk(), f"{tmp_path}/partitions", f"{tmp_path}/trash", time.time)
     parent, staged, child = leader_with(dict.fromkeys("abcdefgh", 2)), stores.stage(20, 21), stores.open(20, 21)
-    copied(parent.store, [staged.open_empty(), MemoryStore()])
+    copied(parent.store, [staged.open_empty(), memory_store()])
     staged.swap(child)
     staged.discard()
     child.close()
@@ -135,9 +136,9 @@ def test_a_store_opens_while_other_threads_close_deleted_ones_whose_inodes_it_ma
 @pytest.mark.parametrize("damage", [lambda _: None, lambda value: value[:-1] + b"?"], ids=["lost", "flipped"])
 def test_damage_is_found_before_it_gets_a_new_row_sum(damage):
     store = leader_with({"a": 3}).store
-    store._put(layout.ITEM + key("a", 2), damage(store.get(key("a", 2))))
+    overwrite(store, layout.ITEM + key("a", 2), damage(store.get(key("a", 2))))
     with pytest.raises(SourceDamaged):
-        copied(store, [MemoryStore(), MemoryStore()]).verify()
+        copied(store, [memory_store(), memory_store()]).verify()
 
 
 def test_a_child_is_the_same_however_late_it_is_derived():
@@ -147,8 +148,8 @@ def test_a_child_is_the_same_however_late_it_is_derived():
 
     def left_child():
         parent.apply()
-        store = MemoryStore()
-        copied(parent.store, [store, MemoryStore()])
+        store = memory_store()
+        copied(parent.store, [store, memory_store()])
         store.write(birth_batch(store, Birth(1, position, 0, HALVES[0]), 1, parent.partition.applied.stamp))
         return store
 
@@ -166,7 +167,7 @@ def test_children_remember_the_parents_operations_but_not_each_others():
     parent = Leader()
     parent.put(item("a", 1), operation_id=77)
     parent.apply()
-    left, right = (PartitionMachine(MemoryStore(), parent=parent.partition).deduplication.applied for _ in range(2))
+    left, right = (PartitionMachine(memory_store(), parent=parent.partition).deduplication.applied for _ in range(2))
     same_bucket = 77 + (1 << 32)
     left.add_all(0, [same_bucket], [9])
     assert (left.find(77), right.find(77)) == (parent.position, parent.position)

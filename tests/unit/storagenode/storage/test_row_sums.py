@@ -7,28 +7,25 @@ from random import Random
 import lmdb
 import pytest
 
-from tests.support.simulated.stores import MemoryStores
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.dynamo import codec
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.lmdb_store import memory_store
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
-from trizone.storagenode.storage.memory_store import MemoryStore
 from trizone.storagenode.storage.row_sums import ALL, RowWalk, is_summed, sum_of, verify_row
 from trizone.storagenode.storage.store import Applied, Store, StoreBroken, Stores, WriteBatch
 
 EVERYTHING = 1 << 30
 
 
-@pytest.fixture(params=["lmdb", "memory"])
-def stores(request: pytest.FixtureRequest, tmp_path: Path) -> Stores:
-    if request.param == "memory":
-        return MemoryStores()
-    return LmdbStores(LocalDisk(), str(tmp_path / "partitions"), str(tmp_path / "trash"), lambda: 0.0)
-
-
 @pytest.fixture
-def store(stores: Stores) -> Store:
-    return stores.open(1, 2)
+def stores(tmp_path: Path) -> Stores:
+    return real_stores(tmp_path)
+
+
+@pytest.fixture(params=["open", "begin"])
+def store(request: pytest.FixtureRequest, stores: Stores) -> Store:
+    return getattr(stores, request.param)(1, 2)
 
 
 def stored(key: bytes, body: bytes, position: int = 1) -> bytes:
@@ -171,7 +168,7 @@ def test_a_store_of_an_older_release_is_summed_when_it_is_opened(
 
 
 def test_rows_that_may_differ_between_replicas_are_not_summed() -> None:
-    store = MemoryStore()
+    store = memory_store()
     store.write(WriteBatch(Applied(3), changes=[(3, 0, b"change")]))
     assert store.row_sum() == 0
     write(store, ids=(1, 2))

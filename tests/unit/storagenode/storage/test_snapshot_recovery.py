@@ -10,8 +10,8 @@ from unittest.mock import patch
 import lmdb
 import pytest
 
+from tests.support.builders.stores import scratch_stores
 from tests.support.simulated.disk import SimulatedDisk
-from tests.support.simulated.stores import MemoryStores
 from trizone.replication.effects import HardState
 from trizone.replication.log import Log
 from trizone.replication.membership import Membership
@@ -22,6 +22,7 @@ from trizone.storagenode.log.node_log import RecoveredReplica
 from trizone.storagenode.replicas.replacing.start import StoreStarter
 from trizone.storagenode.storage.custody import Custody
 from trizone.storagenode.storage.lmdb_environment import _lmdb_errors
+from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.storage.snapshot_manifest import Manifest
 from trizone.storagenode.storage.snapshot_recovery import log_summary
@@ -47,8 +48,8 @@ def disk() -> SimulatedDisk:
 
 
 @pytest.fixture
-def stores() -> MemoryStores:
-    return MemoryStores()
+def stores() -> LmdbStores:
+    return scratch_stores()
 
 
 @pytest.fixture
@@ -60,7 +61,7 @@ def folder(disk: SimulatedDisk) -> SnapshotFolder:
 
 def put_snapshot(folder: SnapshotFolder, position: int, source: int = REPLICA) -> None:
     """A snapshot of a store that has applied so much."""
-    copied = MemoryStores().open(PARTITION, source)
+    copied = scratch_stores().open(PARTITION, source)
     copied.write(WriteBatch(Applied(position, 2), {b"key": b"%d" % position}))
     writer = folder.begin(PARTITION, REPLICA, position)
     writer.write(copied.copy().read(1 << 20))
@@ -68,12 +69,13 @@ def put_snapshot(folder: SnapshotFolder, position: int, source: int = REPLICA) -
 
 
 def recover(
-    folder: SnapshotFolder, stores: MemoryStores, applied: int, found: RecoveredReplica = FOUND
+    folder: SnapshotFolder, stores: LmdbStores, applied: int, found: RecoveredReplica = FOUND
 ) -> tuple[Store, Replica]:
     """A start that finds this on the disk."""
     store = stores.open(PARTITION, REPLICA)
     if applied:
         store.write(WriteBatch(Applied(applied, 2)))
+    store.close()
     summary = log_summary(found)
     log = SimpleNamespace(
         snapshot_position=lambda _: found.snapshot_position, first_position=lambda _: found.first_position
@@ -93,34 +95,34 @@ def recover(
     return store, replica
 
 
-def test_a_store_that_survived_is_used_as_it_is(folder: SnapshotFolder, stores: MemoryStores) -> None:
+def test_a_store_that_survived_is_used_as_it_is(folder: SnapshotFolder, stores: LmdbStores) -> None:
     put_snapshot(folder, 20)
     store, replica = recover(folder, stores, 22)
     assert store.applied().position == 22
     assert not replica.lacks_state
 
 
-def test_a_lost_store_comes_from_the_snapshot(folder: SnapshotFolder, stores: MemoryStores) -> None:
+def test_a_lost_store_comes_from_the_snapshot(folder: SnapshotFolder, stores: LmdbStores) -> None:
     put_snapshot(folder, 20)
     store, replica = recover(folder, stores, 0)
     assert (store.applied().position, store.get(b"key")) == (20, b"20")
     assert (replica.lacks_state, replica.commit, replica.last_position) == (False, 20, 30)
 
 
-def test_a_store_behind_the_log_comes_from_the_snapshot(folder: SnapshotFolder, stores: MemoryStores) -> None:
+def test_a_store_behind_the_log_comes_from_the_snapshot(folder: SnapshotFolder, stores: LmdbStores) -> None:
     """So it is after a crash between the record of an installed snapshot and the replacement of the store."""
     put_snapshot(folder, 20, OTHER)
     store, _ = recover(folder, stores, 9)
     assert store.applied().position == 20
 
 
-def test_of_two_snapshots_the_newest_counts(folder: SnapshotFolder, stores: MemoryStores) -> None:
+def test_of_two_snapshots_the_newest_counts(folder: SnapshotFolder, stores: LmdbStores) -> None:
     put_snapshot(folder, 20)
     put_snapshot(folder, 28)
     assert recover(folder, stores, 0)[0].applied().position == 28
 
 
-def test_a_fetched_snapshot_that_was_never_installed_is_removed(folder: SnapshotFolder, stores: MemoryStores) -> None:
+def test_a_fetched_snapshot_that_was_never_installed_is_removed(folder: SnapshotFolder, stores: LmdbStores) -> None:
     put_snapshot(folder, 20)
     put_snapshot(folder, 200, OTHER)
     assert recover(folder, stores, 0)[0].applied().position == 20
@@ -129,7 +131,7 @@ def test_a_fetched_snapshot_that_was_never_installed_is_removed(folder: Snapshot
 
 @pytest.mark.parametrize("damage", ["flipped", "gone"])
 def test_without_a_snapshot_the_replica_waits_for_its_leader(
-    disk: SimulatedDisk, folder: SnapshotFolder, stores: MemoryStores, damage: str
+    disk: SimulatedDisk, folder: SnapshotFolder, stores: LmdbStores, damage: str
 ) -> None:
     if damage == "flipped":
         put_snapshot(folder, 20)
@@ -152,7 +154,7 @@ def test_a_snapshot_that_a_full_disk_cannot_unlink_does_not_return(disk, folder)
     assert disk.list("snapshots") == []
 
 
-def test_a_log_from_the_beginning_needs_no_snapshot(folder: SnapshotFolder, stores: MemoryStores) -> None:
+def test_a_log_from_the_beginning_needs_no_snapshot(folder: SnapshotFolder, stores: LmdbStores) -> None:
     found = replace(FOUND, first_position=1, epochs=((2, 1), (3, 25)), snapshot_position=0, snapshot_epoch=0)
     _, replica = recover(folder, stores, 0, found)
     assert not replica.lacks_state
@@ -161,7 +163,7 @@ def test_a_log_from_the_beginning_needs_no_snapshot(folder: SnapshotFolder, stor
 
 @pytest.mark.parametrize("ahead", ["store", "snapshot"])
 def test_a_state_ahead_of_the_log_stops_the_node_in_one_sentence(
-    folder: SnapshotFolder, stores: MemoryStores, ahead: str
+    folder: SnapshotFolder, stores: LmdbStores, ahead: str
 ) -> None:
     if ahead == "snapshot":
         put_snapshot(folder, 31)

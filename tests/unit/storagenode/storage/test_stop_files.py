@@ -7,8 +7,8 @@ from random import Random
 import pytest
 
 from tests.support.builders.custody import start_on
+from tests.support.builders.stores import scratch_stores
 from tests.support.simulated.disk import SimulatedDisk
-from tests.support.simulated.stores import MemoryStores
 from trizone.cluster.runtime.local_disk import UnsyncedDisk
 from trizone.storagenode.storage.integrity.crash_file import record_failure
 from trizone.storagenode.storage.stop_files import (
@@ -100,8 +100,8 @@ def test_a_power_cut_during_a_start_is_no_reason_to_trust(
     ],
 )
 def test_only_trusted_environments_are_kept(stop: LastStop, kept: list[tuple[int, int]]) -> None:
-    stores = MemoryStores()
-    stores.open(1, 1)
+    stores = scratch_stores()
+    stores.open(1, 1).close()
     disk = SimulatedDisk()
     disk.make_directory("data")
     disk.open("data/crash", create=True).close()

@@ -1,4 +1,4 @@
-"""What every store must do, on both of them."""
+"""What a store must do, on the disk and in memory."""
 
 from contextlib import closing
 from pathlib import Path
@@ -10,9 +10,9 @@ from tests.support.opaque_rows import opaque_rows  # noqa: F401
 from tests.unit.storagenode.storage.stores import keys, make_stores, put
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.lmdb_store import LmdbStore
+from trizone.storagenode.storage.lmdb_store import LmdbStore, memory_store
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
-from trizone.storagenode.storage.memory_store import MemoryStore
+from trizone.storagenode.storage.memory_environment import BYTES_MAX
 from trizone.storagenode.storage.store import (
     SCHEMA,
     Applied,
@@ -26,9 +26,9 @@ from trizone.storagenode.storage.store import (
 from trizone.storagenode.storage.trash import TRASH_SECONDS
 
 
-@pytest.fixture(params=["lmdb", "memory"])
-def stores(request: pytest.FixtureRequest, tmp_path: Path) -> Stores:
-    return make_stores(request.param, tmp_path)
+@pytest.fixture
+def stores(tmp_path: Path) -> Stores:
+    return make_stores(tmp_path)
 
 
 @pytest.fixture(params=["open", "begin"])
@@ -287,11 +287,14 @@ def test_prefixes_are_one_byte_and_different() -> None:
     assert {len(prefix) for prefix in layout.VERSIONS} == {1}
 
 
-def test_memory_survives_being_closed() -> None:
-    store = MemoryStore()
-    put(store, a=b"1")
-    store.close()
-    assert store.get(b"a") == b"1"
+def test_a_store_without_a_folder_stays_in_memory_at_any_size(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    store = memory_store()
+    put(store, a=bytes(2 * BYTES_MAX))
+    put(store, b=b"1")
+    store.persist()
+    store.sync()
+    assert (keys(store), store.checkpoints, list(tmp_path.iterdir())) == ([b"a", b"b"], None, [])
 
 
 def test_rows_of_other_kinds_are_found_by_their_whole_keys(store: Store) -> None:

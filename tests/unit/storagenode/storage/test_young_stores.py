@@ -13,7 +13,7 @@ from trizone.storagenode.storage.memory_environment import BYTES_MAX
 
 @pytest.fixture
 def stores(tmp_path):
-    return make_stores("lmdb", tmp_path)
+    return make_stores(tmp_path)
 
 
 def grow(store):
@@ -78,7 +78,7 @@ def test_the_next_run_knows_which_have_begun(stores, tmp_path):
     stores.retire(1, 7)
     stores.discard(2, 7)
     stores.begin(4, 7)
-    later = make_stores("lmdb", tmp_path)
+    later = make_stores(tmp_path)
     assert later.existing() == [(2, 7), (3, 7), (4, 7)]
     assert [partition for partition in range(6) if later.has_begun(partition, 7)] == [2, 3, 4]
     assert (tmp_path / "partitions.begun").stat().st_size == 3 * 16, "slots are used again"

@@ -17,7 +17,7 @@ from trizone.dynamo.values import canonical_item, load
 from trizone.dynamo.vectors.floats import packed
 from trizone.dynamo.vectors.rows import filter_hash
 from trizone.storagenode.state.stale_reads import RowHistory
-from trizone.storagenode.storage.memory_store import MemoryStore
+from trizone.storagenode.storage.lmdb_store import memory_store
 from trizone.storagenode.storage.store import WriteBatch
 from trizone.storagenode.vectors import blocks, results, search
 from trizone.storagenode.vectors.cache import IDLE_SECONDS, ReplicaBlocks, VectorCache
@@ -39,7 +39,7 @@ class IndexReplica:
         self.space = VectorSpace("v", dimensions, function, ("colour",))
         table = Table(1, "t", 1, {"id": "N", "colour": "S"}, KeySchema(("id",)), 0.0)
         self._projection = projection_of(table, Index("i", KeySchema(()), "ALL", vector=self.space))
-        self.store, self.items, self.history = MemoryStore(), {}, None
+        self.store, self.items, self.history = memory_store(), {}, None
         self.blocks = ReplicaBlocks(cache or VectorCache(1 << 30, lambda: 0.0), self.store)
 
     def write(self, id_, vector=None, colour="red"):

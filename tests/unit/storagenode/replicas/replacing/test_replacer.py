@@ -1,12 +1,12 @@
 """The rules that all replacements of a store share."""
 
 import asyncio
+from contextlib import closing
 
 import pytest
 
 from tests.support.builders.node import LoneNode, receive
 from tests.support.samples.partition import leader_with_an_item
-from tests.support.simulated.stores import MemoryRestoration
 from tests.support.simulated.virtual_time import in_virtual_time
 from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.replacer import Replacement, has_room
@@ -47,8 +47,10 @@ def follower():
 
 def start_copy(node, hosted, cause, build_s=0):
     async def build():
-        restoration = MemoryRestoration()
-        restoration.decode(hosted.store.copy().read(1 << 20))()
+        stores, ids = node.parts.stores, (hosted.partition_id, hosted.replica.replica)
+        restoration = stores.stage(*ids) if cause is Cause.CHILD else stores.restore(*ids)
+        with closing(hosted.store.copy()) as copy:
+            restoration.decode(copy.read(1 << 20))()
         await asyncio.sleep(build_s)
         return Staged(restoration, restoration.open())
 
