@@ -31,10 +31,10 @@ from trizone.autoadmin.consensus.records import (
     writes,
 )
 from trizone.cluster.flush_counts import FlushCounts
+from trizone.cluster.lmdb.lock import allocate_lock_file
+from trizone.cluster.lmdb.structure import structural_damage
 from trizone.cluster.runtime.ballast import ADMIN_BALLAST_BYTES, Ballast
 from trizone.cluster.runtime.disk import FULL_ERRORS
-from trizone.cluster.runtime.lmdb_lock import allocate_lock_file
-from trizone.cluster.runtime.lmdb_structure import structural_damage
 from trizone.cluster.runtime.local_disk import LocalDisk, UnsyncedDisk
 
 MAP_BYTES = 1 << 30

@@ -9,9 +9,9 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
+from trizone.cluster.lmdb.meta import DATA_FILE
 from trizone.storagenode.state.changes.readers import ARCHIVE, INDEX, REGION, STREAM, Reader
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.checkpoints.pages import DATA_FILE
 
 _KIND_OF_READER: Final = {STREAM: "stream", INDEX: "for_index", REGION: "for_region", ARCHIVE: "for_archive"}
 _KIND_OF_NAME: Final = {"log": "log", "ballast": "spare", "partitions.staged": "staged", "trash": "trash"}

@@ -2,33 +2,26 @@
 
 A compaction appends the rows in order, which fills each page until the next row does not fit. The estimate packs the
 rows of evenly spaced leaves in the same way. A leaf stands for as many as the product of its branches' children, so it
-does not matter how full those are. `lmdb_pages.py` describes the pages.
+does not matter how full those are. `cluster/lmdb/pages.py` describes the pages.
 """
 
 from collections.abc import Iterator
 from functools import cache
 from typing import Final
 
-from trizone.cluster.runtime.lmdb_pages import (
+from trizone.cluster.lmdb.meta import HEADER_BYTES, META_PAGES, FileState, Read
+from trizone.cluster.lmdb.pages import (
     BRANCH,
-    HEADER_BYTES,
     LEAF,
-    META_PAGES,
-    NODE_BYTES,
-    REFERENCE_BYTES,
-    FileState,
-    PageFault,
     PageNodes,
-    Read,
-    kind_of,
-    nodes_of,
+    read_nodes,
+    row_space,
 )
 from trizone.storagenode.storage.lmdb_copy import Convert
 
 SAMPLED_LEAVES: Final = 256
 VALUE_BYTES_PER_LEAF: Final = 16 << 10
 """How much of the large values is read on average, to see how they shrink."""
-_OFFSET_BYTES: Final = 2
 
 
 def compact_bytes(read: Read, state: FileState, convert: Convert | None = None) -> int:
@@ -36,17 +29,14 @@ def compact_bytes(read: Read, state: FileState, convert: Convert | None = None) 
     tree, room = state.rows, state.page_bytes - HEADER_BYTES
     if not tree.entries:
         return META_PAGES * state.page_bytes
-    node_bytes_max = (room // 2 & -2) - _OFFSET_BYTES
     sizes, left = _RowSizes(read, state, convert), room
     weights = leaf_bytes = overflow_before = overflow_after = 0
     for weight, page, nodes in _sample(read, state):
         weights += weight
         overflow_before += weight * sum(pages for _, _, pages in nodes.values)
         for key, size in sizes.of(page, nodes):
-            if NODE_BYTES + _even(len(key)) + size > node_bytes_max:
-                overflow_after += weight * -(-(HEADER_BYTES + size) // state.page_bytes)
-                size = REFERENCE_BYTES
-            node = _OFFSET_BYTES + NODE_BYTES + _even(len(key)) + _even(size)
+            node, run = row_space(len(key), size, state.page_bytes)
+            overflow_after += weight * run
             wasted, left = (left, room - node) if node > left else (0, left - node)
             leaf_bytes += weight * (node + wasted)
     pages = (tree.leaves + tree.branches) * leaf_bytes / (weights * room)
@@ -56,14 +46,7 @@ def compact_bytes(read: Read, state: FileState, convert: Convert | None = None) 
 
 def _sample(read: Read, state: FileState) -> Iterator[tuple[int, bytes, PageNodes]]:
     """Yield evenly spaced leaves in order, each with its weight."""
-
-    def opened(number: int, kind: int) -> tuple[bytes, PageNodes]:
-        page = read(number * state.page_bytes, state.page_bytes) if number < state.pages else b""
-        if kind_of(page, number, state) != kind:
-            raise PageFault(f"page {number} is of the wrong kind")
-        return page, nodes_of(page, state)
-
-    children_of = cache(lambda number: opened(number, BRANCH)[1].children)
+    children_of = cache(lambda number: read_nodes(read, number, BRANCH, state)[1].children)
     count = max(1, min(SAMPLED_LEAVES, state.rows.leaves))
     for sample in range(count):
         number, weight, place = state.rows.root, 1, 2 * sample + 1  # of `2 * count`, within the page's subtree
@@ -71,7 +54,7 @@ def _sample(read: Read, state: FileState) -> Iterator[tuple[int, bytes, PageNode
             children = children_of(number)
             child, place = divmod(place * len(children), 2 * count)
             number, weight = children[child], weight * len(children)
-        yield weight, *opened(number, LEAF)
+        yield weight, *read_nodes(read, number, LEAF, state)
 
 
 class _RowSizes:
@@ -98,7 +81,3 @@ class _RowSizes:
                 yield key, after
             else:
                 yield key, size * self._after // max(1, self._before)
-
-
-def _even(size: int) -> int:
-    return size + size % 2

@@ -12,19 +12,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final, NamedTuple
 
-from trizone.cluster.runtime.lmdb_pages import (
-    BRANCH,
-    HEADER_BYTES,
-    LEAF,
-    OVERFLOW,
-    FreeList,
-    PageFault,
-    Read,
-    header,
-    newest_state,
-    run_length,
-)
-from trizone.cluster.runtime.lmdb_structure import StructureCheck
+from trizone.cluster.lmdb.free_list import FreeList
+from trizone.cluster.lmdb.meta import HEADER_BYTES, PageFault, Read, newest_state
+from trizone.cluster.lmdb.pages import BRANCH, LEAF, OVERFLOW, header, run_length
+from trizone.cluster.lmdb.structure import StructureCheck
 from trizone.dynamo.checksum import crc32
 from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES

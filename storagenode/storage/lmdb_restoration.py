@@ -13,9 +13,9 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final
 
+from trizone.cluster.lmdb.lock import allocate_lock_file
+from trizone.cluster.lmdb.meta import DATA_FILE
 from trizone.cluster.runtime.disk import Disk, File
-from trizone.cluster.runtime.lmdb_lock import allocate_lock_file
-from trizone.storagenode.storage.checkpoints.pages import DATA_FILE
 from trizone.storagenode.storage.integrity.verified_reads import Row, Transaction
 from trizone.storagenode.storage.lmdb_copy import PACKED_MAGIC, Unpacker
 from trizone.storagenode.storage.lmdb_environment import Environment

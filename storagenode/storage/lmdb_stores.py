@@ -9,13 +9,13 @@ import errno
 from collections.abc import Callable
 from contextlib import closing
 
+from trizone.cluster.lmdb.lock import allocate_lock_file
+from trizone.cluster.lmdb.meta import DATA_FILE
+from trizone.cluster.lmdb.structure import structural_damage
 from trizone.cluster.runtime.disk import Disk
-from trizone.cluster.runtime.lmdb_lock import allocate_lock_file
-from trizone.cluster.runtime.lmdb_structure import structural_damage
 from trizone.migration.node_folder import remove_half_restored
 from trizone.storagenode.core.store_errors import StoreBroken, is_out_of_space
 from trizone.storagenode.storage.begun_stores import BegunStores
-from trizone.storagenode.storage.checkpoints.pages import DATA_FILE
 from trizone.storagenode.storage.checkpoints.record import (
     CheckpointKind,
     kind_of,

@@ -9,7 +9,7 @@ from functools import partial
 from itertools import chain
 from typing import Final
 
-from trizone.cluster.runtime.lmdb_pages import FileState, PageFault, newest_state
+from trizone.cluster.lmdb.meta import FileState, PageFault, newest_state
 from trizone.cluster.system.page_cache import stop_readahead, thread_disk_reads
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys

@@ -9,11 +9,11 @@ from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import suppress
 from typing import Any, Final
 
+from trizone.cluster.lmdb.lock import LOCK_FILE, allocate_lock_file
+from trizone.cluster.lmdb.meta import DATA_FILE
 from trizone.cluster.runtime.disk import Disk
-from trizone.cluster.runtime.lmdb_lock import LOCK_FILE, allocate_lock_file
 from trizone.storagenode.core.store_errors import StoreBroken, StoreError, StoreFull, is_out_of_space
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.checkpoints.pages import DATA_FILE
 from trizone.storagenode.storage.integrity.verified_reads import Verify
 from trizone.storagenode.storage.lmdb_environment import Environment
 from trizone.storagenode.storage.paging.lookups import IN_MEMORY

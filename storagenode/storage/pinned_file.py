@@ -12,13 +12,13 @@ from contextlib import closing, contextmanager
 from functools import partial
 from typing import Final
 
-from trizone.cluster.runtime.lmdb_pages import META_PAGES, FreeList, Read, newest_state, used_pages
+from trizone.cluster.lmdb.free_list import FreeList, used_pages
+from trizone.cluster.lmdb.meta import META_PAGES, Read, meta_pages, newest_state, read_meta
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.system.page_cache import cached_file_class
 from trizone.dynamo.checksum import crc32
 from trizone.storagenode.core.store_errors import ReadInterrupted, StoreBroken
 from trizone.storagenode.storage.checkpoints.keeping import PinnedState
-from trizone.storagenode.storage.checkpoints.pages import meta_pages, read_meta
 from trizone.storagenode.storage.compact_size import compact_bytes
 from trizone.storagenode.storage.file_pieces import as_broken, encode_piece
 from trizone.storagenode.storage.lmdb_copy import Convert
@@ -40,10 +40,9 @@ class PinnedFile:
         """`pin` is a read transaction on the file's newest state, which has `applied` so much."""
         self.applied = applied
         self._read = _open_for_reads(path, page_bytes)
-        with closing(LocalDisk().open(path)) as file:
+        with as_broken(), closing(LocalDisk().open(path)) as file:
             pages = meta_pages(read_meta(file, page_bytes, pin.id()))
-        metas = pages[0] + pages[1]
-        with as_broken():
+            metas = pages[0] + pages[1]
             self.state = newest_state(lambda offset, size: metas[offset : offset + size])
         self.size = self.state.pages * self.state.page_bytes
         self.pieces = -(-self.size // CHUNK_BYTES)

@@ -2,7 +2,7 @@
 
 The pages on the way to each bound are read, so a small range is measured exactly. The subtrees between two such ways
 lie within one range, and are sampled: a leaf stands for as many as the product of its branches' children. The result is
-scaled to the tree's own counts of pages. `lmdb_pages.py` describes the pages.
+scaled to the tree's own counts of pages. `cluster/lmdb/pages.py` describes the pages.
 """
 
 from bisect import bisect_left, bisect_right
@@ -10,18 +10,14 @@ from collections import defaultdict
 from collections.abc import Sequence
 from typing import Final
 
-from trizone.cluster.runtime.lmdb_pages import (
+from trizone.cluster.lmdb.meta import META_PAGES, FileState, Read
+from trizone.cluster.lmdb.pages import (
     BRANCH,
     LEAF,
-    META_PAGES,
     NODE_BYTES,
     REFERENCE_BYTES,
-    FileState,
-    PageFault,
     PageNodes,
-    Read,
-    kind_of,
-    nodes_of,
+    read_nodes,
 )
 
 SAMPLED_LEAVES: Final = 16
@@ -94,9 +90,5 @@ class _RangeSample:
 
     def _open(self, number: int, height: int) -> PageNodes:
         if (number, height) not in self._pages:
-            state = self._state
-            page = self._read(number * state.page_bytes, state.page_bytes) if number < state.pages else b""
-            if kind_of(page, number, state) != (BRANCH if height else LEAF):
-                raise PageFault(f"page {number} is of the wrong kind")
-            self._pages[number, height] = nodes_of(page, state)
+            _, self._pages[number, height] = read_nodes(self._read, number, BRANCH if height else LEAF, self._state)
         return self._pages[number, height]

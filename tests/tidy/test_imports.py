@@ -68,7 +68,7 @@ MAY_IMPORT = {
 LAYERS = {
     "trizone": "dynamo replication cluster formats api router storagenode autoadmin replicator "
     "toolkit cache data_tools operator_tools testing scenario console cli",
-    "trizone.cluster": "wire system runtime catalog security net objects identity encryption archive timekeeping "
+    "trizone.cluster": "wire system runtime lmdb catalog security net objects identity encryption archive timekeeping "
     "clients monitoring faults requests blocks consumer",
     "trizone.api": "http shapes partiql tables scaling stacks",
     "trizone.router": "core queueing forwarding jobs reads tables transactions streams backups transfers items "
@@ -88,7 +88,7 @@ ROUTER_INTERFACE = {"__main__", "embedding", "introspection"}
 # Libraries that may be named in these files only.
 ONLY_IN = {
     "lmdb": (
-        "trizone/cluster/runtime/lmdb_build.py",
+        "trizone/cluster/lmdb/build.py",
         "storagenode/storage/integrity/verified_reads.py",
         "storagenode/storage/lmdb_store.py",
         "storagenode/storage/lmdb_environment.py",

@@ -17,9 +17,10 @@ from contextlib import closing, contextmanager
 from functools import partial
 from typing import Protocol
 
+from trizone.cluster.lmdb.free_list import freed_pages
+from trizone.cluster.lmdb.meta import DATA_FILE, PageFault, decode_meta, read_meta
 from trizone.cluster.runtime.disk import Disk, File
 from trizone.storagenode.core.store_errors import StoreBroken, StoreFull, is_out_of_space
-from trizone.storagenode.storage.checkpoints.pages import DATA_FILE, Meta, freed_pages, read_meta
 from trizone.storagenode.storage.checkpoints.record import (
     CheckpointKind,
     describe,
@@ -281,7 +282,7 @@ class Checkpoints:
         freed = 0
         if pinned and (after := max(self._counted_to, min(pinned))) < self.newest:
             with _errors(), closing(self._disk.open(f"{self._folder}/{DATA_FILE}")) as data:
-                freed = freed_pages(data, Meta.decode(read_meta(data, self._page_bytes, self.newest)), after)
+                freed = freed_pages(data.read_at, decode_meta(read_meta(data, self._page_bytes, self.newest)), after)
         self._counted_to = self.newest
         self._freed = {each: self._freed.get(each, 0) + freed for each in pinned}
 
@@ -332,6 +333,8 @@ class Checkpoints:
 def _errors() -> Iterator[None]:
     try:
         yield
+    except PageFault as fault:
+        raise StoreBroken(str(fault)) from fault
     except OSError as error:
         may_pass = is_out_of_space(error) or error.errno in (errno.EMFILE, errno.ENFILE)
         raise (StoreFull if may_pass else StoreBroken)(str(error)) from error

@@ -14,12 +14,12 @@ from contextlib import closing, suppress
 from enum import Enum, auto
 from typing import Final
 
+from trizone.cluster.lmdb.meta import DATA_FILE, PageFault, decode_meta, read_roots, write_metas
 from trizone.cluster.runtime.disk import Disk, File
 from trizone.cluster.runtime.files import read_file
 from trizone.dynamo.checksum import crc32
 from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.checkpoints.pages import DATA_FILE, Meta, read_roots, write_metas
 
 RECORD_FILE: Final = "checkpoint"
 _OPTIONAL, _RELIED_ON = 1, 2
@@ -48,9 +48,9 @@ def kind_of(record: bytes | None) -> CheckpointKind:
 
 def describe(data: File, meta_page: bytes, *, is_relied_on: bool = False) -> bytes:
     """Return the record of the state with this meta page. `data` is the LMDB file."""
-    meta = Meta.decode(meta_page)
+    meta = decode_meta(meta_page)
     # The file may end before the state's last page, if that is free.
-    size = min(data.size(), (meta.last_page + 1) * meta.page_bytes)
+    size = min(data.size(), meta.pages * meta.page_bytes)
     version = _RELIED_ON if is_relied_on else _OPTIONAL
     return layout.checked(_HEADER.pack(version, size, crc32(read_roots(data, meta))) + meta_page)
 
@@ -92,8 +92,8 @@ def roll_back(disk: Disk, folder: str) -> bool:
     with closing(disk.open(path)) as data:
         try:
             content = layout.unchecked(read_record(disk, folder) or b"")  # verifies and strips the CRC
-            meta = Meta.decode(meta_page := content[_HEADER.size :])
-        except StoreBroken:
+            meta = decode_meta(meta_page := content[_HEADER.size :])
+        except StoreBroken, PageFault:
             return False
         version, size, roots = _HEADER.unpack_from(content)
         if version not in (_OPTIONAL, _RELIED_ON) or data.size() < size or crc32(read_roots(data, meta)) != roots:

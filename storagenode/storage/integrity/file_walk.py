@@ -22,7 +22,7 @@ from enum import Enum, auto
 from itertools import islice
 from typing import Final
 
-from trizone.cluster.runtime.lmdb_pages import FileState
+from trizone.cluster.lmdb.meta import FileState
 from trizone.storagenode.storage.integrity.packed_keys import PackedKeys
 from trizone.storagenode.storage.integrity.page_sweep import PageSweep, ReadPages
 from trizone.storagenode.storage.integrity.tree_pages import LargeValue, leaf_rows, next_leaves, overflow_value

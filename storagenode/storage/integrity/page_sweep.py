@@ -6,7 +6,7 @@ from bisect import bisect_right
 from collections.abc import Callable, Iterator
 from typing import Final
 
-from trizone.cluster.runtime.lmdb_pages import FileState
+from trizone.cluster.lmdb.meta import FileState
 
 WINDOW_BYTES: Final = 256 << 10
 """The most that a cloud volume counts as one operation."""

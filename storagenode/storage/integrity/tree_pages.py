@@ -1,8 +1,8 @@
 """Reads the tree of a store's rows from its pages, for a walk that does without LMDB where it can. Pure.
 
-`lmdb_pages.py` describes the pages. Each begins with its own number and the id of the transaction that wrote it. So a
-page that was part of some state, and has no later id, is still what it was in that state, although no transaction
-protects it any more.
+Each page begins with its own number and the id of the transaction that wrote it (`cluster/lmdb/pages.py`). So a page
+that was part of some state, and has no later id, is still what it was in that state, although no transaction protects
+it any more.
 
 These functions return None for a page that was reused, or that is unusual in any way. They never report damage: the
 walk then reads the page's keys through LMDB.
@@ -12,18 +12,8 @@ from collections.abc import Callable
 from operator import lt
 from typing import Final, NamedTuple
 
-from trizone.cluster.runtime.lmdb_pages import (
-    BRANCH,
-    HEADER_BYTES,
-    LEAF,
-    OVERFLOW,
-    FileState,
-    PageFault,
-    PageNodes,
-    kind_of,
-    nodes_of,
-    run_length,
-)
+from trizone.cluster.lmdb.meta import HEADER_BYTES, FileState, PageFault
+from trizone.cluster.lmdb.pages import BRANCH, LEAF, OVERFLOW, PageNodes, checked_nodes, kind_of, run_length
 from trizone.storagenode.storage.paging.tree import VALUE_BYTES_MAX
 
 _UNREADABLE: Final = 0
@@ -100,6 +90,6 @@ def overflow_value(state: FileState, pages: bytes, value: LargeValue) -> bytes |
 
 def _nodes(state: FileState, page: bytes, number: int, kind: int) -> PageNodes | None:
     try:
-        return nodes_of(page, state) if kind_of(page, number, state) == kind else None
+        return checked_nodes(page, number, kind, state)
     except PageFault:
         return None

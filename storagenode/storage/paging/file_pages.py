@@ -3,10 +3,10 @@
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 
+from trizone.cluster.lmdb.meta import META_PAGES, FileState, decode_meta
 from trizone.cluster.system.page_cache import CachedFile
-from trizone.storagenode.storage.checkpoints.pages import META_PAGES
 from trizone.storagenode.storage.paging.lookups import EXTENT_PAGES_MAX, EvictablePages, Extent, RowLookup
-from trizone.storagenode.storage.paging.tree import TreeSearch, TreeShape
+from trizone.storagenode.storage.paging.tree import TreeSearch
 
 
 class FilePages(EvictablePages):
@@ -23,14 +23,14 @@ class FilePages(EvictablePages):
         self._path = path
         self._page_bytes = page_bytes
         self._file: CachedFile | None = None
-        self._shape: tuple[int, TreeShape] | None = None  # with its transaction
+        self._state: tuple[int, FileState] | None = None  # with its transaction
         self._branches: dict[int, bytes] = {}  # of that transaction
 
     def suspect(self) -> None:
         """Have the next few lookups checked, if the system can tell."""
         if self._file_class and self._path:
             super().suspect()
-            self._shape = None  # the meta pages and branches may have been evicted since
+            self._state = None  # the meta pages and branches may have been evicted since
 
     def missing(self, lookups: Sequence[RowLookup]) -> tuple[Iterable[int], list[RowLookup]]:
         """Return the next pages that these lookups lack, and what is to be looked up once those are read."""
@@ -49,13 +49,13 @@ class FilePages(EvictablePages):
 
     def _search(self, lookups: Sequence[RowLookup]) -> tuple[set[int], list[RowLookup]]:
         file = self._file = self._opened()
-        if self._shape is None or self._shape[0] != self.transaction:
+        if self._state is None or self._state[0] != self.transaction:
             meta = file.page(self.transaction % META_PAGES)
             if meta is None or file.absent((self.transaction + 1) % META_PAGES, 1):  # LMDB compares the two
                 return set(range(META_PAGES)), list(lookups)
-            self._shape = self.transaction, TreeShape.decode(meta)
+            self._state = self.transaction, decode_meta(meta)
             self._branches.clear()
-        search = TreeSearch(file, self._shape[1], self._branches)
+        search = TreeSearch(file, self._state[1], self._branches)
         left = search.unfinished(lookups)
         return {*search.missing, *search.around}, left
 

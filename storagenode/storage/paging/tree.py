@@ -1,8 +1,7 @@
 """Follows the B-tree of a file of LMDB 1.0 as far as it is in memory, and names the pages at which it must stop. Pure.
 
-`checkpoints/pages.py` describes the pages. A value that does not fit into its leaf has consecutive *overflow* pages.
-Besides a row's own pages, a verified read touches the row on each side of a range or of an absent key, and a delete
-that nearly empties a leaf touches a sibling.
+`cluster/lmdb/pages.py` describes the pages. Besides a row's own, a verified read touches those of the row on each side
+of a range or of an absent key, and a delete that nearly empties a leaf touches a sibling.
 
 Nothing here is verified. Every loop is bounded, and a damaged page only ends the search or leads it astray.
 """
@@ -10,8 +9,10 @@ Nothing here is verified. Every loop is bounded, and a damaged page only ends th
 import struct
 from collections.abc import Iterator, Sequence
 from itertools import islice
-from typing import Final, NamedTuple, Protocol
+from typing import Final, Protocol
 
+from trizone.cluster.lmdb.meta import DEPTH_MAX, FileState, Tree
+from trizone.cluster.lmdb.pages import child_at, first_above, gap_bytes, key_at, node_count, overflow_pages, value_at
 from trizone.storagenode.storage.integrity import tallies
 from trizone.storagenode.storage.paging.lookups import (
     EXTENT_PAGES_MAX,
@@ -32,21 +33,6 @@ AROUND_PAGES: Final = 10
 """A volume of 3,000 IOPS and 125 MB/s reads so many consecutive pages in the time of one request."""
 KEPT_BRANCHES_MAX: Final = 32
 VALUE_BYTES_MAX: Final = 4 << 20
-DEPTH_MAX: Final = 32
-"""LMDB's own limit."""
-
-_HEADER: Final = 24
-_NODE_HEADER: Final = 8
-_KEY_AT: Final = _HEADER + _NODE_HEADER
-_OFFSETS_BYTES_AT: Final = 20
-_OVERFLOWS: Final = 1
-_shape: Final = struct.Struct("=102xH8xQQQQQ").unpack_from
-_free_space: Final = struct.Struct("=20xHH").unpack_from
-"""Where a page's free space begins and ends, after its header. The nodes' offsets come before it."""
-_node: Final = struct.Struct("=IHH").unpack_from
-"""A value's size or a child's number, flags or the upper part of that number, and the key's size."""
-_u16: Final = struct.Struct("=H").unpack_from
-_u64: Final = struct.Struct("=Q").unpack_from
 
 _WITHIN_LEAF: Final = (RowAccess.READ, RowAccess.WRITE)
 type _Path = list[tuple[bytes, int]]
@@ -67,22 +53,6 @@ class CachedPages(Protocol):
         ...
 
 
-class TreeShape(NamedTuple):
-    """What a meta page says about the tree of rows."""
-
-    depth: int
-    leaves: int
-    overflow_pages: int
-    rows: int
-    root: int
-    last_page: int
-
-    @classmethod
-    def decode(cls, meta: bytes) -> TreeShape:
-        """Parse a meta page."""
-        return cls._make(_shape(meta))
-
-
 class _NoSuchPageError(Exception):
     """A damaged page points beyond the file."""
 
@@ -90,14 +60,14 @@ class _NoSuchPageError(Exception):
 class TreeSearch:
     """One pass over some lookups, during which the store is not written. It collects the `missing` pages."""
 
-    def __init__(self, file: CachedPages, shape: TreeShape, branches: dict[int, bytes]) -> None:
+    def __init__(self, file: CachedPages, state: FileState, branches: dict[int, bytes]) -> None:
         """`branches` keeps the first branch pages that were found in memory, for further searches of the same tree."""
         self._branches = branches
         self.missing: list[int] = []
         self.around: list[int] = []
         """Further absent pages, each of which the read of a missing leaf can bring along."""
         self._file = file
-        self._shape = shape
+        self._tree, self._pages = state.rows, state.pages
         self._ahead = range(0)
         self._deleted_bytes: dict[int, int] = {}  # by leaf
         self._seen: dict[int, bytes | None] = {}
@@ -105,7 +75,7 @@ class TreeSearch:
     def unfinished(self, lookups: Sequence[RowLookup]) -> list[RowLookup]:
         """Search for the lookups' pages, and return what is left to look up once the missing ones are read."""
         left: list[RowLookup] = []
-        for lookup in lookups if 0 < self._shape.depth <= DEPTH_MAX else ():
+        for lookup in lookups if 0 < self._tree.depth <= DEPTH_MAX else ():
             missed = len(self.missing)
             rest, again = None, lookup
             try:
@@ -130,7 +100,7 @@ class TreeSearch:
         """Return a page, or note that it is missing. One whose content is not needed may be left unread."""
         if number in self._seen:
             page = self._seen[number]
-        elif number > self._shape.last_page:
+        elif number >= self._pages:
             raise _NoSuchPageError
         elif not is_needed:
             self.missing += self._file.absent(number, 1)
@@ -143,16 +113,16 @@ class TreeSearch:
 
     def _descend(self, key: bytes, path: _Path) -> int | None:
         """Fill `path` with the way to a key. Return the number of its leaf, or None if a branch is missing."""
-        number = self._shape.root
-        for _ in range(self._shape.depth - 1):
+        number = self._tree.root
+        for _ in range(self._tree.depth - 1):
             if (page := self._branches.get(number)) is None:
                 if (page := self._page(number)) is None:
                     return None
                 if len(self._branches) < KEPT_BRANCHES_MAX:
                     self._branches[number] = page
-            index = _first_above(page, 1, key) - 1  # a branch's first node has no key
+            index = first_above(page, 1, key) - 1  # a branch's first node has no key
             path.append((page, index))
-            number = _child(page, index)
+            number = child_at(page, index)
         return number
 
     def _next_leaves(self, path: _Path, step: int) -> Iterator[tuple[int, bytes, int]]:
@@ -164,48 +134,48 @@ class TreeSearch:
         while path:
             page, index = path.pop()
             if len(path) + 1 == height:  # the usual case: further children of the same branch
-                for at in range(index + step, _count(page) if step > 0 else -1, step):
-                    yield _child(page, at), page, max(at, at - step)
+                for at in range(index + step, node_count(page) if step > 0 else -1, step):
+                    yield child_at(page, at), page, max(at, at - step)
                 continue
-            if not 0 <= index + step < _count(page):
+            if not 0 <= index + step < node_count(page):
                 continue
             path.append((page, index + step))
             while len(path) < height:
-                if (branch := self._page(_child(*path[-1]))) is None:
+                if (branch := self._page(child_at(*path[-1]))) is None:
                     return
-                path.append((branch, 0 if step > 0 else _count(branch) - 1))
-            yield _child(*path[-1]), page, max(index, index + step)
+                path.append((branch, 0 if step > 0 else node_count(branch) - 1))
+            yield child_at(*path[-1]), page, max(index, index + step)
 
     def _branch_run(self, wanted: BranchRun) -> None:
         """Check the branch pages from which a walk lists its next leaves."""
         path: _Path = []
         self._descend(wanted.low, path)
-        if 0 < self._shape.depth - 2 <= len(path):
-            parent, index = path[self._shape.depth - 3]
-            for at in range(index + 1, min(index + wanted.branches, _count(parent))):
-                self._page(_child(parent, at), is_needed=False)
+        if 0 < self._tree.depth - 2 <= len(path):
+            parent, index = path[self._tree.depth - 3]
+            for at in range(index + 1, min(index + wanted.branches, node_count(parent))):
+                self._page(child_at(parent, at), is_needed=False)
 
     def _page_run(self, pages: range) -> None:
         """Check consecutive pages. If several are missing, all are wanted, so that one read brings them."""
-        if pages[-1] <= self._shape.last_page:
+        if pages[-1] < self._pages:
             absent = self._file.absent(pages.start, len(pages))
             self.missing += pages if len(absent) > 1 else absent
 
     def _row(self, key: bytes, access: RowAccess, fetched_leaf: int = 0) -> int | None:
         """Check the pages of one row. If its leaf is missing, return that leaf's number for the next search."""
         if fetched_leaf and access in _WITHIN_LEAF and (leaf := self._page(fetched_leaf)) is not None:
-            above = _first_above(leaf, 0, key)
-            if above and _key(leaf, above - 1) == key:
+            above = first_above(leaf, 0, key)
+            if above and key_at(leaf, above - 1) == key:
                 self._value(leaf, above - 1)
                 return None
         path: _Path = []
         if (number := self._descend(key, path)) is None or (leaf := self._page(number)) is None:
             return number
-        above = _first_above(leaf, 0, key)
+        above = first_above(leaf, 0, key)
         if access is RowAccess.TRIM:
             self._neighbour(path, leaf, -1)
-            self._neighbour(path, leaf, _count(leaf))
-        elif above and _key(leaf, above - 1) == key:
+            self._neighbour(path, leaf, node_count(leaf))
+        elif above and key_at(leaf, above - 1) == key:
             size = self._value(leaf, above - 1)
             if access is RowAccess.DELETE:
                 self._neighbour(path, leaf, above)  # where the cursor ends up
@@ -213,7 +183,7 @@ class TreeSearch:
                 deleted = self._deleted_bytes[number] = self._deleted_bytes.get(number, 0) + len(key) + inline_bytes
                 if path and _is_sparse_without(leaf, deleted):
                     parent, index = path[-1]
-                    self._page(_child(parent, index - 1 if index else 1))
+                    self._page(child_at(parent, index - 1 if index else 1))
         elif access is RowAccess.READ:
             self._neighbour(path, leaf, above - 1)
             self._neighbour(path, leaf, above)
@@ -221,24 +191,25 @@ class TreeSearch:
 
     def _neighbour(self, path: _Path, leaf: bytes, index: int) -> None:
         """Check the row at an index of a leaf, which may lie just beyond either end."""
-        if 0 <= index < _count(leaf):
+        if 0 <= index < node_count(leaf):
             self._value(leaf, index)
             return
         for number, _, _ in islice(self._next_leaves(path, -1 if index < 0 else 1), 1):
             if (page := self._page(number)) is not None:
-                self._value(page, _count(page) - 1 if index < 0 else 0)
+                self._value(page, node_count(page) - 1 if index < 0 else 0)
 
     def _value(self, leaf: bytes, index: int) -> int:
         """Check a row's overflow pages, and return the size of its value."""
-        at = _HEADER + _u16(leaf, _HEADER + 2 * index)[0]
-        size, flags, key_bytes = _node(leaf, at)
-        if flags & _OVERFLOWS:
-            (first,) = _u64(leaf, at + _NODE_HEADER + key_bytes + key_bytes % 2)
-            count = (_HEADER + min(size, VALUE_BYTES_MAX) - 1) // self._file.page_bytes + 1
-            if first + count - 1 > self._shape.last_page:
-                raise _NoSuchPageError
-            self.missing += self._file.absent(first, count)
-        return int(size)
+        size, first = value_at(leaf, index)
+        if first:
+            self._overflow(first, size)
+        return size
+
+    def _overflow(self, first: int, size: int) -> None:
+        count = overflow_pages(min(size, VALUE_BYTES_MAX), self._file.page_bytes)
+        if first + count > self._pages:
+            raise _NoSuchPageError
+        self.missing += self._file.absent(first, count)
 
     def _range(self, wanted: RowRange) -> RowRange | None:
         """Check the first leaves of a range. Return the rest of it, which is right only if no page was missing."""
@@ -246,7 +217,7 @@ class TreeSearch:
         start, step = (wanted.high, -1) if wanted.reverse else (wanted.low, 1)
         if (number := self._descend(start, path)) is None:
             return None
-        budget, leaves = _RangeBudget(wanted, self._shape, self._file.page_bytes), self._next_leaves(path, step)
+        budget, leaves = _RangeBudget(wanted, self._tree, self._file.page_bytes), self._next_leaves(path, step)
         for passed in range(LEAVES_MAX):
             # After a miss the range is searched again anyway, so its other leaves need not be parsed now.
             if (leaf := self._page(number, is_needed=not budget.has_missed)) is None:
@@ -256,7 +227,7 @@ class TreeSearch:
                 if wanted.reads_around:
                     self._read_around(number)
             else:
-                indexes = range(_count(leaf))[::step]
+                indexes = range(node_count(leaf))[::step]
                 if not passed:
                     first = _first_from(leaf, start) - wanted.reverse
                     self._neighbour(path, leaf, first - step)
@@ -269,9 +240,9 @@ class TreeSearch:
                 return None
             number, branch, divider = following
             # The missing leaf may have the row after the range.
-            if leaf is None and budget.is_beyond(_key(branch, divider)):
+            if leaf is None and budget.is_beyond(key_at(branch, divider)):
                 return None
-        return budget.rest_from(_key(branch, divider))
+        return budget.rest_from(key_at(branch, divider))
 
     def _read_on(self, number: int, step: int) -> None:
         """If the leaves up to this missing one are neighbours in the file, want the following pages too."""
@@ -280,42 +251,45 @@ class TreeSearch:
         run = range(number - step * (RUN_LEAVES - 1), number + step, step)
         if self.missing[-RUN_LEAVES:] == list(run) and number not in self._ahead:
             first = number if step > 0 else max(0, number - RUN_AHEAD_PAGES)
-            self._ahead = range(first, min(first + RUN_AHEAD_PAGES, self._shape.last_page + 1))
+            self._ahead = range(first, min(first + RUN_AHEAD_PAGES, self._pages))
             self.missing += self._file.absent(first, len(self._ahead))
 
     def _read_around(self, number: int) -> None:
         """Want the absent pages after a missing one too. A page in memory ends them, since it would split the read."""
-        absent = self._file.absent(number, min(AROUND_PAGES, self._shape.last_page + 1 - number))
+        absent = self._file.absent(number, min(AROUND_PAGES, self._pages - number))
         self.around += (page for offset, page in enumerate(absent) if page == number + offset)
 
     def _reaches_end(self, leaf: bytes, indexes: range, budget: _RangeBudget) -> bool:
         """Check these rows of a leaf as far as the budget goes. Return whether one lies beyond the range."""
-        last_key = _key(leaf, indexes[-1]) if indexes else b""
+        last_key = key_at(leaf, indexes[-1]) if indexes else b""
         ends_here = bool(indexes) and budget.is_beyond(last_key)
         rows = size = 0
         for index in indexes[: max(0, budget.rows)]:
+            value_bytes, first = value_at(leaf, index)  # `_value`, inlined for speed
+            if first:
+                self._overflow(first, value_bytes)
             rows += 1
-            size += self._value(leaf, index)
-            if ends_here and budget.is_beyond(_key(leaf, index)):
+            size += value_bytes
+            if ends_here and budget.is_beyond(key_at(leaf, index)):
                 return True
             if size >= budget.size:
                 break
-        budget.pass_leaf(rows, size, last_key if rows in (0, len(indexes)) else _key(leaf, indexes[rows - 1]))
+        budget.pass_leaf(rows, size, last_key if rows in (0, len(indexes)) else key_at(leaf, indexes[rows - 1]))
         return ends_here and budget.has_missed
 
 
 class _RangeBudget:
     """The rows and bytes of a range that are still wanted. Those of a missing leaf are estimated."""
 
-    def __init__(self, wanted: RowRange, shape: TreeShape, page_bytes: int) -> None:
+    def __init__(self, wanted: RowRange, tree: Tree, page_bytes: int) -> None:
         self.rows, self.size = wanted.rows, wanted.size
         self.has_missed = False
         self._wanted = wanted
         self._last_key = b""
         self._leaves = self._leaves_min = 0
-        leaves = max(1, shape.leaves)
-        self._leaf_rows = max(1, shape.rows // leaves)
-        self._leaf_bytes = (leaves + shape.overflow_pages) * page_bytes // (2 * leaves)
+        leaves = max(1, tree.leaves)
+        self._leaf_rows = max(1, tree.entries // leaves)
+        self._leaf_bytes = (leaves + tree.overflow_pages) * page_bytes // (2 * leaves)
 
     @property
     def is_used_up(self) -> bool:
@@ -357,41 +331,11 @@ def group_range(low: bytes, high: bytes) -> RowRange:
     return RowRange(low, high, VALUE_BYTES_MAX, VALUE_BYTES_MAX, goes_on=False)
 
 
-def _count(page: bytes) -> int:
-    return int(_free_space(page)[0]) // 2
-
-
-def _key(page: bytes, index: int) -> bytes:
-    at = _HEADER + _u16(page, _HEADER + 2 * index)[0] + _NODE_HEADER
-    return page[at : at + _u16(page, at - 2)[0]]
-
-
-def _child(page: bytes, index: int) -> int:
-    lower, upper, _ = _node(page, _HEADER + _u16(page, _HEADER + 2 * index)[0])
-    return int(upper << 32 | lower)
-
-
-def _first_above(page: bytes, low: int, key: bytes) -> int:
-    """Return the index of the first node from `low` on whose key is greater. It inlines `_key` for speed."""
-    words = memoryview(page).cast("H")
-    offsets = words[_HEADER // 2 :]
-    high = words[_OFFSETS_BYTES_AT // 2] // 2
-    while low < high:
-        middle = (low + high) // 2
-        at = offsets[middle] + _KEY_AT
-        if page[at : at + words[at // 2 - 1]] <= key:
-            low = middle + 1
-        else:
-            high = middle
-    return low
-
-
 def _first_from(leaf: bytes, key: bytes) -> int:
-    above = _first_above(leaf, 0, key)
-    return above - 1 if above and _key(leaf, above - 1) == key else above
+    above = first_above(leaf, 0, key)
+    return above - 1 if above and key_at(leaf, above - 1) == key else above
 
 
 def _is_sparse_without(leaf: bytes, row_bytes: int) -> bool:
     """Return whether LMDB may rebalance a leaf that loses some rows. It does so below a quarter of a page."""
-    lower, upper = _free_space(leaf)
-    return bool(len(leaf) - (upper - lower) - row_bytes < len(leaf) // 3)
+    return len(leaf) - gap_bytes(leaf) - row_bytes < len(leaf) // 3

@@ -14,7 +14,7 @@ from tests.support.damage import pages
 from tests.support.damage.stores import OLDER, WRITES, batch_at
 from tests.support.damage.transfers import received
 from tests.support.tiers import tiered
-from trizone.cluster.runtime.lmdb_structure import READ_BYTES, structural_damage
+from trizone.cluster.lmdb.structure import READ_BYTES, structural_damage
 from trizone.cluster.runtime.local_disk import LocalFile
 from trizone.cluster.system.page_cache import cached_file_class
 from trizone.dynamo import codec

@@ -8,14 +8,14 @@ from typing import Final
 
 from tests.support.power_cuts import PowerCutDisk
 from tests.support.simulated.disk import SimulatedDisk
-from trizone.cluster.runtime import lmdb_pages
-from trizone.cluster.runtime.lmdb_pages import FileState, FreeList, PageFault
+from trizone.cluster.lmdb.free_list import FreeList
+from trizone.cluster.lmdb.meta import META_PAGES, FileState, PageFault, meta_pages, newest_state
+from trizone.cluster.lmdb.pages import OVERFLOW, header, nodes_of, run_length
 from trizone.dynamo.checksum import crc32
 from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.log import frames, records
 from trizone.storagenode.log.index import LocalReplica, LogIndex, UnexpectedRecord, location, segment_and_offset
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.checkpoints.pages import Meta, meta_pages
 from trizone.storagenode.storage.lmdb_copy import PACKED_MAGIC, Unpacker
 from trizone.storagenode.storage.snapshot_manifest import decode_manifest
 
@@ -126,7 +126,7 @@ class DurableSnapshot:
             if data.startswith(PACKED_MAGIC):
                 self._is_released = any(key == layout.RELEASED_KEY for key, _ in Unpacker().rows(data))
             else:
-                self._is_released = _row(data, lmdb_pages.newest_state(_reader(data)), layout.RELEASED_KEY) is not None
+                self._is_released = _row(data, newest_state(_reader(data)), layout.RELEASED_KEY) is not None
         return self._is_released
 
 
@@ -152,10 +152,10 @@ class DurableCheckpoint:
         try:
             content = layout.unchecked(record)
             version, size, roots = _RECORD.unpack_from(content)
-            meta, metas = Meta.decode(content[_RECORD.size :]), meta_pages(content[_RECORD.size :])
-            state, read = lmdb_pages.newest_state(_reader(metas[0] + metas[1])), _reader(image)
-            pages = [each for each in (meta.free_root, meta.main_root) if each <= meta.last_page]
-            found = b"".join(read(each * meta.page_bytes, meta.page_bytes) for each in pages)
+            metas = meta_pages(content[_RECORD.size :])
+            state, read = newest_state(_reader(metas[0] + metas[1])), _reader(image)
+            pages = [each for each in (state.free.root, state.rows.root) if each < state.pages]
+            found = b"".join(read(each * state.page_bytes, state.page_bytes) for each in pages)
             if len(image) < size or crc32(found) != roots:
                 raise NoBaseError("the synced file lacks the checkpoint's roots")
             runs = _used_runs(image, state)
@@ -185,17 +185,17 @@ def _reader(data: bytes) -> Callable[[int, int], bytes]:
 def _used_runs(image: bytes, state: FileState) -> list[tuple[int, int]]:
     """Return the byte ranges of the pages that are not free. Raises PageFault if a later transaction wrote one."""
     is_free, size, runs = FreeList(_reader(image), state).is_free + b"\1", state.page_bytes, []
-    end = lmdb_pages.META_PAGES
+    end = META_PAGES
     while (first := is_free.find(0, end)) >= 0:
         number, end = first, is_free.find(1, first)
         if end * size > len(image):
             raise PageFault(f"page {end - 1} is beyond the synced file")
         runs.append((first * size, end * size))
         while number < end:
-            named, transaction, kind, _, _ = lmdb_pages.header(image, number * size)
+            named, transaction, kind, _, _ = header(image, number * size)
             if named != number or transaction > state.transaction:
                 raise PageFault(f"page {number} is of another state")
-            number += max(1, *lmdb_pages.run_length(image, number * size)) if kind == lmdb_pages.OVERFLOW else 1
+            number += max(1, *run_length(image, number * size)) if kind == OVERFLOW else 1
     return runs
 
 
@@ -204,7 +204,7 @@ def _row(image: bytes, state: FileState, key: bytes) -> bytes | None:
     number, size = state.rows.root, state.page_bytes
     for _ in range(state.rows.depth):
         page = image[number * size : (number + 1) * size]
-        nodes = lmdb_pages.nodes_of(page, state)
+        nodes = nodes_of(page, state)
         if nodes.children:
             number = nodes.children[sum(each <= key for each in nodes.keys[1:])]
         elif key in nodes.keys:

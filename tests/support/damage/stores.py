@@ -13,7 +13,7 @@ from random import Random
 from tests.support.damage.pages import Pages, damaged, put_back
 from tests.support.stored_rows import deflated_keys
 from tests.support.walks import verified
-from trizone.cluster.runtime.lmdb_structure import structural_damage
+from trizone.cluster.lmdb.structure import structural_damage
 from trizone.cluster.system.page_cache import SEES_PAGE_CACHE
 from trizone.dynamo import codec
 from trizone.dynamo.change import encode_change

@@ -6,7 +6,7 @@ from unittest.mock import patch
 
 import pytest
 
-from trizone.cluster.runtime.lmdb_lock import LOCK_BYTES, LOCK_FILE, allocate_lock_file
+from trizone.cluster.lmdb.lock import LOCK_BYTES, LOCK_FILE, allocate_lock_file
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.system import files
 

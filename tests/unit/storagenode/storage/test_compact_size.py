@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.damage.pages import Pages
 from tests.support.tiers import tiered
-from trizone.cluster.runtime.lmdb_pages import newest_state
+from trizone.cluster.lmdb.meta import newest_state
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.dynamo import codec
 from trizone.storagenode.core.store_errors import StoreBroken

@@ -147,7 +147,7 @@ def test_a_crash_costs_only_the_damaged_store(tmp_path, monkeypatch, is_unreadab
         filled(stores.open(partition, partition)).thing.close()
     if is_unreadable:
         checks = Mock(side_effect=[OSError(errno.EIO, "a bad sector"), None])
-        monkeypatch.setattr("trizone.cluster.runtime.lmdb_structure._check_file", checks)
+        monkeypatch.setattr("trizone.cluster.lmdb.structure._check_file", checks)
     else:
         damage(min((tmp_path / "partitions").iterdir()), point_to_a_later_leaf)
     for tracebacks, left in (("", [(1, 1), (2, 2)]), ("Fatal Python error: Aborted", [(2, 2)])):

@@ -12,6 +12,7 @@ import pytest
 
 from trizone.cluster.blocks.rows import encode_rows
 from trizone.cluster.key_range import ALL_KEYS
+from trizone.cluster.lmdb.meta import decode_meta
 from trizone.cluster.system import page_cache
 from trizone.cluster.system.page_cache import SEES_PAGE_CACHE, MincoreFile
 from trizone.cluster.wire import storage_pb2
@@ -25,7 +26,7 @@ from trizone.storagenode.storage.integrity.verification import Verification, exp
 from trizone.storagenode.storage.lmdb_store import LmdbStore, memory_store
 from trizone.storagenode.storage.paging.lookups import CHECKS_AFTER_MISS, RowAccess, RowRange
 from trizone.storagenode.storage.paging.probe import RowProbe
-from trizone.storagenode.storage.paging.tree import TreeSearch, TreeShape
+from trizone.storagenode.storage.paging.tree import TreeSearch
 from trizone.storagenode.storage.range_copy import RangeCopy, Target
 from trizone.storagenode.storage.store import Applied, WriteBatch
 
@@ -274,10 +275,10 @@ class ScrambledFile:
 def test_a_search_of_damaged_pages_ends_and_stays_within_the_file(cold):
     with open(cold.path, "rb") as file:
         content = file.read()
-    shape = TreeShape.decode(content[cold.store.pages.transaction % 2 * PAGE_BYTES :])
+    state = decode_meta(content[cold.store.pages.transaction % 2 * PAGE_BYTES :])
     for seed in range(300):
         random = Random(seed)
         key, file = layout.ITEM + random.choice(KEYS), ScrambledFile(content, random)
         ranges = [RowRange(key, b"\xff", 100, 1 << 20), RowRange(b"", key, 100, 1 << 20, reverse=True)]
-        TreeSearch(file, shape, {}).unfinished([(key + b"x", RowAccess.READ), (key, RowAccess.DELETE), *ranges])
+        TreeSearch(file, state, {}).unfinished([(key + b"x", RowAccess.READ), (key, RowAccess.DELETE), *ranges])
         assert 0 < file.pages_read < 500

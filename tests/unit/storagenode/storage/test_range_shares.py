@@ -7,7 +7,7 @@ from random import Random
 import lmdb
 import pytest
 
-from trizone.cluster.runtime.lmdb_pages import PageFault, newest_state
+from trizone.cluster.lmdb.meta import PageFault, newest_state
 from trizone.storagenode.storage.range_shares import SAMPLED_LEAVES, range_shares
 
 BOUNDS = [b"b", b"c", b"c\x80", b"c\x80", b"d", b"e"]

@@ -1,7 +1,7 @@
 """Checks the pages of an LMDB file in their own order, and without LMDB, which may crash on a damaged one.
 
 Each page is checked as it comes, and leaves a few bytes in memory. At the end these must add up to the trees of the
-meta page, so that every page is either reached once or listed as free once. `lmdb_pages.py` describes the format.
+meta page, so that every page is either reached once or listed as free once.
 """
 
 import errno
@@ -12,23 +12,18 @@ from contextlib import closing
 from operator import lt
 from typing import Final
 
-from trizone.cluster.runtime.lmdb_pages import (
-    BRANCH,
+from trizone.cluster.lmdb.free_list import FreeList, used_pages
+from trizone.cluster.lmdb.meta import (
+    DATA_FILE,
     HEADER_BYTES,
-    LEAF,
     META_PAGES,
     NO_PAGE,
-    OVERFLOW,
     FileState,
-    FreeList,
     PageFault,
     Read,
-    kind_of,
     newest_state,
-    nodes_of,
-    run_length,
-    used_pages,
 )
+from trizone.cluster.lmdb.pages import BRANCH, LEAF, OVERFLOW, kind_of, nodes_of, run_length
 from trizone.cluster.runtime.local_disk import LocalDisk
 
 READ_BYTES: Final = 256 << 10
@@ -166,7 +161,7 @@ class StructureCheck:
 
 def structural_damage(folder: str) -> str:
     """Return the first fault in the closed environment in `folder`, or "" if there is none. Raises OSError."""
-    path = f"{folder}/data.mdb"
+    path = f"{folder}/{DATA_FILE}"
     if not os.path.exists(path) or not os.path.getsize(path):
         return ""
     try:

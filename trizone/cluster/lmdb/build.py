@@ -12,10 +12,10 @@ from typing import Final
 
 import lmdb
 
+from trizone.cluster.lmdb.lock import allocate_lock_file
+from trizone.cluster.lmdb.meta import DATA_FILE, newest_state
+from trizone.cluster.lmdb.structure import structural_damage
 from trizone.cluster.process import StartError
-from trizone.cluster.runtime.lmdb_lock import allocate_lock_file
-from trizone.cluster.runtime.lmdb_pages import newest_state
-from trizone.cluster.runtime.lmdb_structure import structural_damage
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.system.files import MEMORY_FOLDER
 
@@ -81,7 +81,7 @@ def _mismatch_in(folder: str) -> str:
         expected = page_bytes, environment.info()["last_txnid"], _TRIAL_ROWS
     if damage := structural_damage(folder):
         return f"its pages have an unknown layout ({damage})"
-    data = Path(folder, "data.mdb").read_bytes()
+    data = Path(folder, DATA_FILE).read_bytes()
     state = newest_state(lambda offset, size: data[offset : offset + size])
     if (state.page_bytes, state.transaction, state.rows.entries) != expected:
         return "its meta pages have an unknown layout"

@@ -7,9 +7,9 @@ from unittest.mock import patch
 import lmdb
 import pytest
 
+from trizone.cluster.lmdb import build
+from trizone.cluster.lmdb.build import require_bundled_lmdb
 from trizone.cluster.process import StartError
-from trizone.cluster.runtime import lmdb_build
-from trizone.cluster.runtime.lmdb_build import require_bundled_lmdb
 
 REAL_OPEN = lmdb.open
 
@@ -66,10 +66,10 @@ def test_a_release_with_other_layouts_is_refused(change, reason):
 
 def test_the_trial_store_needs_one_writable_folder_and_leaves_nothing(tmp_path, monkeypatch, caplog):
     monkeypatch.setattr("lmdb.open", partial(LaterEnvironment, "readers"))
-    monkeypatch.setattr(lmdb_build, "SCRATCH_FOLDERS", [tmp_path / "missing", tmp_path])
+    monkeypatch.setattr(build, "SCRATCH_FOLDERS", [tmp_path / "missing", tmp_path])
     with pytest.raises(StartError):
         require_bundled_lmdb()
     assert not list(tmp_path.iterdir())
-    monkeypatch.setattr(lmdb_build, "SCRATCH_FOLDERS", [tmp_path / "missing"])
+    monkeypatch.setattr(build, "SCRATCH_FOLDERS", [tmp_path / "missing"])
     require_bundled_lmdb()
     assert "is not checked" in caplog.text

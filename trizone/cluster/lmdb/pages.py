@@ -1,0 +1,159 @@
+"""Parses the branches, leaves and overflow pages of an LMDB file. Pure.
+
+A branch or leaf has a header, the offsets of its *nodes* in key order, an unused *gap*, and the nodes. LMDB ignores the
+first key of a branch. A large value lies in a run of *overflow* pages, of which only the first has a header.
+
+`nodes_of` parses a whole page, and trusts none of its bytes. The functions from `node_count` on look at single nodes,
+for searches, and check nothing: on a damaged page they return nonsense, or raise `struct.error` or IndexError.
+"""
+
+import struct
+from typing import Final, NamedTuple
+
+from trizone.cluster.lmdb.meta import HEADER_BYTES, META_PAGES, PAGE_START, FileState, PageFault, Read
+
+BRANCH, LEAF, OVERFLOW = 1, 2, 4
+
+_GAP_AT: Final = struct.calcsize(PAGE_START)
+header: Final = struct.Struct(PAGE_START + "HH").unpack_from
+"""Returns a page's number, transaction and kind, and the start and end of its gap, which count from the header's end.
+An overflow page has the length of its run in their place."""
+run_length: Final = struct.Struct(f"={_GAP_AT}xI").unpack_from
+
+_OFFSET, _NODE, _REFERENCE = struct.Struct("=H"), struct.Struct("=IHH"), struct.Struct("=Q8xQ")
+_OFFSET_BYTES, NODE_BYTES, REFERENCE_BYTES = _OFFSET.size, _NODE.size, _REFERENCE.size
+_word: Final = _OFFSET.unpack_from
+_node: Final = _NODE.unpack_from
+"""Returns a value's size and flags, or the two parts of a child's number, and then the key's size."""
+_reference: Final = _REFERENCE.unpack_from
+"""Returns the first overflow page of a value, and their number."""
+_KEY_AT: Final = HEADER_BYTES + NODE_BYTES
+_IN_OVERFLOW: Final = 1
+
+
+class PageNodes(NamedTuple):
+    """The content of a branch or leaf."""
+
+    keys: list[bytes]
+    children: list[int]
+    values: list[tuple[int, int, int]]
+    """The size of each value, and its offset in the page and 0, or else its first overflow page and their number."""
+
+
+def kind_of(page: bytes, number: int, state: FileState) -> int:
+    """Check the header of the page with this number, and return its kind. Raises PageFault."""
+    if len(page) < state.page_bytes:
+        raise PageFault(f"page {number} is beyond the file's end")
+    named, transaction, kind, _, _ = header(page)
+    if named != number or transaction > state.transaction or kind not in (BRANCH, LEAF, OVERFLOW):
+        raise PageFault(f"page {number} has a damaged header")
+    return int(kind)
+
+
+def nodes_of(page: bytes, state: FileState) -> PageNodes:
+    """Parse a branch or leaf. Raises PageFault unless its nodes fill it behind the gap, and name pages of the file."""
+    number, _, kind, lower, upper = header(page)
+    size, nodes = state.page_bytes, PageNodes([], [], [])
+    keys, children, values = nodes
+    left = size - HEADER_BYTES - upper
+    if not 0 < lower <= upper or lower % 2 or left < 0:
+        raise PageFault(f"page {number} has a damaged header")
+    try:
+        for offset in struct.unpack_from(f"={lower // 2}H", page, HEADER_BYTES):
+            at = HEADER_BYTES + offset
+            low, high, key_bytes = _node(page, at)
+            keys.append(page[at + NODE_BYTES : at + NODE_BYTES + key_bytes])
+            end = at + NODE_BYTES + key_bytes + key_bytes % 2
+            if kind == BRANCH:
+                children.append(child := high << 32 | low)
+                is_sound = META_PAGES <= child < state.pages
+            elif high:
+                first, count = _reference(page, end)
+                values.append((low, first, count))
+                end += REFERENCE_BYTES
+                # LMDB keeps the length of a run whose value shrinks within one transaction, as in the free list.
+                fits = HEADER_BYTES + low <= count * size
+                is_sound = high == _IN_OVERFLOW and fits and META_PAGES <= first <= state.pages - count
+            else:
+                values.append((low, end, 0))
+                end += low + low % 2
+                is_sound = True
+            if not is_sound or offset < upper or offset % 2 or end > size:
+                raise PageFault(f"page {number} has a damaged node")
+            left -= end - at
+    except struct.error:
+        raise PageFault(f"page {number} has a node beyond its end") from None
+    if left:
+        raise PageFault(f"the nodes of page {number} do not fill it")
+    return nodes
+
+
+def checked_nodes(page: bytes, number: int, kind: int, state: FileState) -> PageNodes:
+    """Parse what must be the branch or leaf with this number. Raises PageFault."""
+    if kind_of(page, number, state) != kind:
+        raise PageFault(f"page {number} is of the wrong kind")
+    return nodes_of(page, state)
+
+
+def read_nodes(read: Read, number: int, kind: int, state: FileState) -> tuple[bytes, PageNodes]:
+    """Read the branch or leaf with this number, and return it with its nodes. Raises PageFault."""
+    page = read(number * state.page_bytes, state.page_bytes) if number < state.pages else b""
+    return page, checked_nodes(page, number, kind, state)
+
+
+def row_space(key_bytes: int, value_bytes: int, page_bytes: int) -> tuple[int, int]:
+    """Return the bytes that LMDB gives a row in its leaf, and the number of its overflow pages."""
+    before_value = NODE_BYTES + key_bytes + key_bytes % 2
+    if before_value + value_bytes > ((page_bytes - HEADER_BYTES) // 2 & -2) - _OFFSET_BYTES:
+        return _OFFSET_BYTES + before_value + REFERENCE_BYTES, overflow_pages(value_bytes, page_bytes)
+    return _OFFSET_BYTES + before_value + value_bytes + value_bytes % 2, 0
+
+
+def overflow_pages(value_bytes: int, page_bytes: int) -> int:
+    """Return the length of the run that a large value needs."""
+    return -(-(HEADER_BYTES + value_bytes) // page_bytes)
+
+
+def node_count(page: bytes) -> int:
+    """Return the number of a branch's children, or of a leaf's rows."""
+    return int(_word(page, _GAP_AT)[0]) // _OFFSET_BYTES
+
+
+def gap_bytes(page: bytes) -> int:
+    """Return the free space of a branch or leaf."""
+    _, _, _, lower, upper = header(page)
+    return int(upper - lower)
+
+
+def key_at(page: bytes, index: int) -> bytes:
+    """Return the key of one node."""
+    at = _KEY_AT + _word(page, HEADER_BYTES + 2 * index)[0]
+    return page[at : at + _word(page, at - 2)[0]]
+
+
+def child_at(branch: bytes, index: int) -> int:
+    """Return the page number of one child."""
+    low, high, _ = _node(branch, HEADER_BYTES + _word(branch, HEADER_BYTES + 2 * index)[0])
+    return int(high << 32 | low)
+
+
+def value_at(leaf: bytes, index: int) -> tuple[int, int]:
+    """Return the size of one row's value, and its first overflow page or 0."""
+    at = HEADER_BYTES + _word(leaf, HEADER_BYTES + 2 * index)[0]
+    size, flags, key_bytes = _node(leaf, at)
+    return size, _reference(leaf, at + NODE_BYTES + key_bytes + key_bytes % 2)[0] if flags & _IN_OVERFLOW else 0
+
+
+def first_above(page: bytes, low: int, key: bytes) -> int:
+    """Return the index of the first node from `low` on whose key is greater. It inlines `key_at` for speed."""
+    words = memoryview(page).cast("H")
+    offsets = words[HEADER_BYTES // 2 :]
+    high = words[_GAP_AT // 2] // 2
+    while low < high:
+        middle = (low + high) // 2
+        at = offsets[middle] + _KEY_AT
+        if page[at : at + words[at // 2 - 1]] <= key:
+            low = middle + 1
+        else:
+            high = middle
+    return low
