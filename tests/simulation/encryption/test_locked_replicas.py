@@ -206,11 +206,14 @@ def test_children_without_a_state_do_not_pin_the_log_and_the_remedies_work(remed
         for member in cluster.nodes:
             member.start()
         await asyncio.sleep(5.0)
+        children = topology_of(cluster).partition(parent.id).children
+        assert all(member.node.hosted(child).replica.lacks_state for member in cluster.nodes for child in children)
         for _ in range(PAST_THE_LOG):
             assert await made.put(40)
             await asyncio.sleep(0.01)
         if remedy == "enable the key":
             cluster.keys.disabled.clear()
+            await made.settle()
         else:
             assert not (await made.client.call("DeleteTable", {"TableName": SECRET})).error
         assert await until(lambda: all(member.node.log.size < SMALL["log_bytes_max"] for member in cluster.nodes), 30.0)
