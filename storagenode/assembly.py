@@ -27,6 +27,7 @@ from trizone.storagenode.impairment.meter import Meter
 from trizone.storagenode.replicas.assembly import Replication
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.registry import Replicas
+from trizone.storagenode.replicas.replacing.live_copy import LiveCopies
 from trizone.storagenode.seams import Seams
 from trizone.storagenode.serving.assembly import Serving
 from trizone.storagenode.snapshots.snapshots import Snapshots
@@ -77,10 +78,11 @@ class Assembly:
         catalog = PushedCatalog(parts.topology)
         self.calls = RequestExecutor(parts.transport, catalog, clock, settings.cluster_id, name=settings.name)
         self.snapshots = Snapshots(parts)
+        self.copies = LiveCopies(parts, self.snapshots.copier.pace)
         shard_seconds = settings.stream_shard_seconds
         rollover = ShardRollover(clock, parts.replicas.__iter__, shard_seconds, settings.stream_retention)
         self.upkeep = NodeUpkeep(
-            parts, self.snapshots, self.calls, seams.disk, seams.checkpoints, rollover.before_write
+            parts, self.snapshots, self.copies, self.calls, seams.disk, seams.checkpoints, rollover.before_write
         )
         self.load_checks = LoadChecks(parts)
         self.disk_meter = DiskMeter(parts, seams.list_sizes)
@@ -90,8 +92,8 @@ class Assembly:
         blame = self.impairment.blame
         self.feeds = Feeds(parts, self.calls, self.report_soon, scratch, blame, self.upkeep.stale_items, rollover)
         beat_soon = self.replication.elections.beat_soon
-        self.splits = Splits(parts, self.snapshots.copier, lambda: self.registry, beat_soon)
-        self.encrypting = Encrypting(parts, self.snapshots, self.splits.copies)
+        self.splits = Splits(parts, self.snapshots.copier, self.copies, lambda: self.registry, beat_soon)
+        self.encrypting = Encrypting(parts, self.snapshots, self.copies)
         self.loops += [
             self.encrypting.run,
             *self.snapshots.loops,

@@ -105,7 +105,7 @@ class StorageNodeMetrics(Collector):
         yield _gauge("scrub_interval_seconds", "The setting scrub_interval.", node.settings.scrub_interval)
         yield _found(row=scrub.damaged_rows, sum=scrub.wrong_sums, replicas=scrub.differences)
         yield _counter("replicas_repaired", "Replicas whose rows were rebuilt.", node.upkeep.repairs.repaired)
-        yield _counter("stores_compacted", "Files replaced by their compact copy.", node.snapshots.copier.compacted)
+        yield _counter("stores_compacted", "Files replaced by their compact copy.", node.upkeep.compactor.compacted)
         yield _counter("elections_won", "Times a replica here became leader.", node.elections_won)
         yield _counter("requests", "Requests from routers.", node.requests)
         yield _gauge("requests_waiting", "Requests and long reads that wait for their turn.", node.load.waiting)

@@ -126,7 +126,7 @@ def open_parts(
         peers=peers,
         vitals=peers.vitals,
         hand_overs=HandOvers(clock, peers, catalog.current, timing),
-        replacer=Replacer(space, flusher, seams.executor, custody),
+        replacer=Replacer(space, flusher, seams.executor),
     )
     return parts, recovered, stop
 

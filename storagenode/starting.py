@@ -80,6 +80,7 @@ def review_stores(disk: Disk, data: str, stop: LastStop, recovered: Recovered, c
     """
     if stop is LastStop.KEEPS_CRASHING:
         _log.error("the process crashed again and again: its small stores are rebuilt, and its large ones verified")
+    custody.adopt_generations(recovered.replicas)
     checks_pages = suspects_pages(disk, data, stop)
     kept = custody.review(stop, checks_pages=checks_pages)
     unchecked = set(kept) if checks_pages else set()

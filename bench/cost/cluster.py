@@ -71,6 +71,10 @@ def hide_machine(patches: ExitStack) -> None:
     # The counts are those of a node under lasting load, whose segments have grown. Up to 0.6.0 they begin that large.
     with suppress(AttributeError):
         patches.enter_context(patch("trizone.storagenode.log.segment_sizes.FIRST_LOG_SEGMENT_BYTES", SEGMENT_BYTES))
+    # These loops run by the clock, and would be charged to whichever workload they meet. Up to 0.7.0, neither ran here.
+    for loop in ("checkpointing.Checkpointing.run_checks", "compactor.Compactor.run"):
+        with suppress(AttributeError, ImportError):
+            patches.enter_context(patch(f"trizone.storagenode.upkeep.{loop}", lambda _: asyncio.Event().wait()))
 
 
 def _run_without_thread(_executor: object, function: Callable[..., object], *arguments: object) -> asyncio.Task[object]:

@@ -5,6 +5,7 @@ resting stores, which has no setting: that would run beside the first reads, and
 """
 
 import logging
+from importlib import import_module
 from typing import Any
 
 PREFIX = "change of leader: "
@@ -16,8 +17,11 @@ def main() -> int:
     """Wrap the election rules, and run the command line."""
     from trizone.__main__ import main as trizone
     from trizone.replication.elections import Elections
-    from trizone.storagenode.snapshots import compactor
 
+    try:
+        compactor = import_module("trizone.storagenode.upkeep.compactor")
+    except ModuleNotFoundError:  # up to release 0.7.0
+        compactor = import_module("trizone.storagenode.snapshots.compactor")
     vars(compactor)["SPARSE_BYTES"] += 1 << 60  # raises if a checkout has no such constant
     rules: Any = Elections
     become_leader, step_down = rules._become_leader, rules.step_down

@@ -72,7 +72,7 @@ async def _retry_unpinned(hosted: PausedReplica, context: ReplicaContext) -> Non
     except StoreFull as error:
         context.space.write_failed(error)
     except StoreBroken as error:
-        if hosted.applying.is_refused:
+        if hosted.applying.is_refused and checkpoints is hosted.store.checkpoints:
             hosted.applying.fail(error)
     else:
         hosted.applying.retry()
@@ -84,7 +84,7 @@ async def _advance(hosted: PausedReplica, checkpoints: Checkpoints, executor: Bl
     is_in_use = checkpoints is hosted.store.checkpoints and hosted.allows(StorePurpose.ADVANCE)
     if is_in_use and checkpoints.is_relied_on and checkpoints.pins_old_state:
         with checkpoints.suspended():
-            await executor.run(checkpoints.begin(hosted.store.applied().position))
+            await executor.run(checkpoints.begin(hosted.store.applied()))
 
 
 async def _retry_with_ballast(hosted: PausedReplica, space: DiskSpace, executor: BlockingExecutor) -> None:

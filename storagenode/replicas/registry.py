@@ -52,7 +52,7 @@ from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.replicas.young_stores import YoungStores
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
 from trizone.storagenode.state.locked import committed_seal
-from trizone.storagenode.storage.custody import is_relied_on
+from trizone.storagenode.storage.custody import is_relied_on, is_settled
 from trizone.storagenode.storage.lmdb_store import memory_store
 from trizone.storagenode.storage.snapshot_recovery import (
     founding_membership,
@@ -488,8 +488,11 @@ class Replicas:
         self._events.watch(hosted)
         return hosted
 
-    def sync(self) -> None:
-        """Make every store durable, the largest first. Blocks. Raises StoreBroken."""
+    def sync(self) -> bool:
+        """Make every store durable, the largest first. Blocks. Raises StoreBroken.
+
+        Return False if the next start would find a former generation, which was not synced.
+        """
         clock = self._parts.clock
         until = clock.boottime() + STOP_CHECKPOINTS_S
         for hosted in sorted(self._hosted.values(), key=lambda each: -each.store.applied().size):
@@ -502,10 +505,11 @@ class Replicas:
                 is_due = hosted.allows(StorePurpose.ADVANCE) if is_relied_on(hosted.store) else clock.boottime() < until
                 if checkpoints is not None and checkpoints.is_unsaved and is_due:
                     with suppress(StoreFull):
-                        checkpoints.begin(hosted.store.applied().position)()
+                        checkpoints.begin(hosted.store.applied())()
             except StoreError as error:
                 hosted.store.close()
                 raise self._custody.discard_unsynced((hosted.partition_id, hosted.replica.replica), error) from error
+        return all(is_settled(hosted.store) for hosted in self._hosted.values())
 
 
 def _log_lost(partition: int, evidence: str) -> LogBroken:

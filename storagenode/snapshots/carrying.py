@@ -97,5 +97,6 @@ class EntryCarrier:
 
 
 def _is_stuck(hosted: HostedReplica) -> bool:
-    is_failing = hosted.errors.is_failing(ReplicaWork.SNAPSHOT)
+    checkpoints = hosted.store.checkpoints
+    is_failing = hosted.errors.is_failing(ReplicaWork.SNAPSHOT) or (checkpoints is not None and checkpoints.has_failed)
     return not hosted.replica.log_only and (is_failing or not hosted.allows(StorePurpose.SNAPSHOT))

@@ -12,16 +12,12 @@ from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.storage.row_sums import ALL
 from trizone.storagenode.storage.snapshot_folder import SnapshotWriter
 from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES
-from trizone.storagenode.storage.store import StoreBroken, StoreCopy, StoreError
+from trizone.storagenode.storage.store import StoreBroken, StoreCopy
 
 AHEAD_BYTES: Final = 2 * CHUNK_BYTES
 """The most that the rows of a chunk take before they are compressed."""
 PAGED_LEAD_BYTES: Final = 4 << 20
 """More than LMDB and the pipe buffer of a paged copy."""
-
-
-class FileOutgrownError(StoreError):
-    """Writes have grown the store's file beyond its limit, since no page is reused during a copy."""
 
 
 class ChunkCopier:
@@ -34,7 +30,6 @@ class ChunkCopier:
         writer: SnapshotWriter,
         executor: BlockingExecutor,
         pace: Pace,
-        file_bytes_max: float,
     ) -> None:
         self.error: StoreBroken | None = None
         """Why the copy has ended early. The verification goes on, to tell whether damage is the cause."""
@@ -43,18 +38,12 @@ class ChunkCopier:
         self._writer = writer
         self._executor = executor
         self._pace = pace
-        self._file_bytes_max = file_bytes_max
         self._has_ended = False
         self._copied_bytes = 0
 
     async def advance(self, rows: float = inf) -> None:
-        """Go on until the copy has read so many rows, or has ended.
-
-        Raises OSError, ReadInterrupted and FileOutgrownError.
-        """
+        """Go on until the copy has read so many rows, or has ended. Raises OSError and ReadInterrupted."""
         while not self._has_ended and self._copy.progress.rows < rows:
-            if self._is_outgrown():
-                raise FileOutgrownError(f"writes have grown its file beyond {self._file_bytes_max:.0f} bytes")
             await self._hosted.pages.fetch(self._hosted.store, self._expect_chunk)
             try:
                 size = await self._executor.run(self._copy_chunk)
@@ -63,14 +52,6 @@ class ChunkCopier:
             self._has_ended = not size
             if size:
                 await self._pace.take(size)
-
-    def _is_outgrown(self) -> bool:
-        """Return whether the file exceeds its limit. A store that has ended the copy may be closed."""
-        return (
-            self._file_bytes_max < inf
-            and not self._copy.closed
-            and self._hosted.store.space().file > self._file_bytes_max
-        )
 
     def _expect_chunk(self, probe: RowProbe) -> None:
         if self._copy.progress.rows:  # until then its thread has not waited for us

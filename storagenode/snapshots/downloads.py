@@ -21,7 +21,7 @@ from trizone.storagenode.snapshots.walking import RowsDamaged, require_whole
 from trizone.storagenode.storage.file_pieces import FileCheck, is_piece
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotWriter
 from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES, Manifest
-from trizone.storagenode.storage.store import Restoration, Staged
+from trizone.storagenode.storage.store import Generation, Staged
 
 _Reply = replication_pb2.SnapshotReply
 
@@ -92,7 +92,7 @@ class FileDownload(Download):
     """A pinned file that is being fetched. The methods also raise RowsDamaged, for damage that its sender has."""
 
     _check: FileCheck | None = None
-    _restoration: Restoration | None = None
+    _generation: Generation | None = None
     _staged: Staged | None = None
     _writing: asyncio.Task[Exception | None] | None = None
     """Stores the last reply while the next one is on its way."""
@@ -118,14 +118,14 @@ class FileDownload(Download):
             unwrap(result)
 
     async def _write(self, pieces: list[bytes]) -> None:
-        if self._check is None or self._restoration is None:
+        if self._check is None or self._generation is None:
             self._check = FileCheck(self.manifest.size)
             ids = self._hosted.partition_id, self._hosted.replica.replica
-            self._restoration = await self._run(partial(self._parts.stores.receive, *ids))
+            self._generation = await self._run(partial(self._parts.stores.stage, *ids))
         assert self._writer is not None
         for piece in pieces:
             is_busy = self._copier.pace.is_busy()
-            await self._run(partial(_write_piece, piece, self._check, self._writer, self._restoration, is_busy))
+            await self._run(partial(_write_piece, piece, self._check, self._writer, self._generation, is_busy))
 
     async def finish(self) -> Manifest:
         """Account for every page, and then make the download a durable snapshot of the paged form."""
@@ -143,12 +143,12 @@ class FileDownload(Download):
 
     async def build(self, snapshot: Snapshot) -> Staged:  # noqa: ARG002
         """Return the new store. The first call opens and verifies it, and raises StoreLocked without its keys."""
-        assert self._restoration is not None
+        assert self._generation is not None
         if self._staged is None:
-            with discarding_on_error(self._restoration):
-                store = await self._copier.open_restored(self._hosted, self._restoration)
+            with discarding_on_error(self._generation):
+                store = await self._copier.open_restored(self._hosted, self._generation)
                 await require_whole(store, self._parts.executor, self._hosted.pages, _no_pause)
-            self._staged = Staged(self._restoration, store)
+            self._staged = Staged(self._generation, store)
         return self._staged
 
     async def discard(self) -> None:
@@ -156,34 +156,32 @@ class FileDownload(Download):
         with suppress(OSError, StoreError):
             await self._written()
         await super().discard()
-        restoration, self._restoration = self._restoration, None
-        if restoration is not None:
-            await self._run(restoration.discard)
+        generation, self._generation = self._generation, None
+        if generation is not None:
+            await self._run(generation.discard)
 
     def close(self) -> None:
         """Close the files without waiting. The next start deletes what is unfinished."""
         if self._writing is not None:
             self._writing.cancel()
-        if self._restoration is not None:
-            self._restoration.discard()
+        if self._generation is not None:
+            self._generation.discard()
         super().close()
 
 
-def _write_piece(
-    piece: bytes, check: FileCheck, writer: SnapshotWriter, restoration: Restoration, is_busy: bool
-) -> None:
+def _write_piece(piece: bytes, check: FileCheck, writer: SnapshotWriter, generation: Generation, is_busy: bool) -> None:
     """Check and write one piece. Beside clients it goes to the disk at once, so that a log sync waits for no more."""
     try:
         pages = check.take(piece)
     except StoreBroken as error:
         raise RowsDamaged(str(error)) from error
     writer.write(pages, IDLE_SYNC_BYTES)
-    restoration.decode(pages, IDLE_SYNC_BYTES)()
+    generation.decode(pages, IDLE_SYNC_BYTES)()
     # The verification and the clients will need the branches, and each would cost a read of its own.
-    restoration.keep_cached(check.branches(check.taken_bytes - len(pages), check.taken_bytes))
+    generation.keep_cached(check.branches(check.taken_bytes - len(pages), check.taken_bytes))
     if is_busy:
         writer.write_back(len(pages))
-        restoration.write_back(len(pages))
+        generation.write_back(check.taken_bytes - len(pages), check.taken_bytes)
 
 
 async def _no_pause(_size: int) -> None:

@@ -2,7 +2,7 @@
 
 All partitions of a node share one log, which is trimmed by whole segments, and only where snapshots cover it. The node
 runs `SnapshotKeeper.run` as a background loop. `copier` takes the snapshots, and `trimmer` trims the log. The same loop
-compacts stores, and lets leaders poll the followers that are waiting for a snapshot.
+lets leaders poll the followers that are waiting for a snapshot.
 
 A snapshot is taken either because it is *due* (`_next_due`), or because it *pays*: it lets more bytes of log be trimmed
 than it writes (`_paying`). A replica *pins* the oldest segment with entries that its last snapshot does not cover.
@@ -19,7 +19,6 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.snapshots.carrying import EntryCarrier
-from trizone.storagenode.snapshots.compactor import Compactor
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.slowest import SlowestReplicas
 from trizone.storagenode.snapshots.trimmer import LogTrimmer
@@ -68,7 +67,6 @@ class SnapshotKeeper:
         self._seen_segment = 0  # the log's current segment when the replicas were last examined
         self._polled_at = float("-inf")
         self._is_rebuilding_peer = False  # whether a follower waited for a snapshot at the last poll
-        self._compactor = Compactor(parts, copier, lambda hosted: self._rests(hosted) and not self._is_rebuilding_peer)
         self._grown_at: dict[int, tuple[int, float]] = parts.replicas.notes()  # its last position, and since when
         self._carrier = EntryCarrier(parts, trimmer.trim)
         self._was_asked = asyncio.Event()
@@ -108,7 +106,7 @@ class SnapshotKeeper:
                 await self._maintain()
 
     async def _maintain(self) -> None:
-        """Take every snapshot that is due and trim the log. Then compact stores, if any needs it."""
+        """Take every snapshot that is due and trim the log."""
         self._trimmer.refresh()
         self._observe()
         paying = deque(self._paying())
@@ -122,8 +120,6 @@ class SnapshotKeeper:
             self._poll_followers()
         if self._trimmer.fullness() > KEEP_FOR_ALL:
             await self._carrier.carry()
-        segment = self._log.current_segment
-        await self._compactor.compact(until=lambda: self._was_asked.is_set() or self._log.current_segment > segment)
 
     async def _take(self, hosted: HostedReplica) -> None:
         taken = await self._copier.take(hosted)

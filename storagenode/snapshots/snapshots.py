@@ -36,6 +36,4 @@ class Snapshots:
         self.keeper = SnapshotKeeper(parts, self.copier, self.trimmer, self.slowest)
         self.source = SnapshotSource(parts, self.copier, self.trimmer, self.keeper)
         self.installer = Installer(parts, self.copier)
-        self.loops = [self.keeper.run, self.source.run]
-        if not parts.settings.ephemeral:
-            self.loops.append(bases.run)
+        self.loops = [self.keeper.run, self.source.run, bases.run]

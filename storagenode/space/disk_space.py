@@ -8,7 +8,7 @@ file that only occupies space, and is shrunk in pieces for writes that must succ
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager, nullcontext
+from contextlib import asynccontextmanager, suppress
 from functools import partial
 from typing import Final
 
@@ -150,18 +150,6 @@ class DiskSpace:
         """Run `write`; on a full disk run it again with as many pieces of the ballast as it needs. Blocks."""
         self.ballast.run(write, is_out_of_space, pieces)
 
-    async def write_on_loop[T](self, executor: BlockingExecutor, write: Callable[[], T]) -> T:
-        """As `write_metadata`, for a write that must run on the event loop. Its first try precedes any `await`."""
-        steps = self.ballast.steps()
-        while True:
-            keep = next(steps)
-            try:
-                async with nullcontext() if keep is None else self.lend_ballast(executor, keep):
-                    return write()
-            except Exception as error:
-                if keep == 0 or not is_out_of_space(error):
-                    raise
-
     @asynccontextmanager
     async def lend_ballast(self, executor: BlockingExecutor, keep: int) -> AsyncIterator[None]:
         """Free all but `keep` bytes of the ballast for a block on the event loop, and then take back what is left."""
@@ -191,9 +179,12 @@ class DiskSpace:
             write()
 
     async def run(self, executor: BlockingExecutor, segment_bytes: Callable[[], int]) -> None:
-        """Empty the trash and refill the ballast until cancelled. It grows with the log's segments."""
+        """Delete former stores, empty the trash and refill the ballast, which grows with the log's segments."""
         await executor.run(self.ballast.fill)
         while True:
+            if self._stores.has_unused:
+                with suppress(OSError):  # the next pass tries again
+                    await executor.run(self._stores.delete_unused)
             if self.trash_bytes:
                 await executor.run(partial(self.empty_trash, short=self.short))
             size = max(self.ballast.size, node_ballast_bytes(self._settings.log_segment_bytes, segment_bytes()))

@@ -14,7 +14,13 @@ from trizone.storagenode.state.changes.readers import ARCHIVE, INDEX, REGION, ST
 from trizone.storagenode.storage import layout
 
 _KIND_OF_READER: Final = {STREAM: "stream", INDEX: "for_index", REGION: "for_region", ARCHIVE: "for_archive"}
-_KIND_OF_NAME: Final = {"log": "log", "ballast": "spare", "partitions.staged": "staged", "trash": "trash"}
+_KIND_OF_NAME: Final = {
+    "log": "log",
+    "ballast": "spare",
+    "partitions.staged": "staged",
+    "partitions.next": "staged",
+    "trash": "trash",
+}
 _OF_A_REPLICA: Final = re.compile(r"(partitions|snapshots)/([0-9a-f]{16})-([0-9a-f]{16})(.*)")
 _STORE: Final = "store"
 """A store's file, before it is divided."""

@@ -26,8 +26,8 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.orders import FIRST_VERSION
 from trizone.storagenode.replicas.registry import ChildLog, Replicas
 from trizone.storagenode.replicas.replacing.causes import Cause
+from trizone.storagenode.replicas.replacing.live_copy import Destination, LiveCopies, LiveCopy
 from trizone.storagenode.replicas.replacing.replacer import HalfReplaced, Replacement
-from trizone.storagenode.splits.live_copy import Destination, LiveCopies, LiveCopy
 from trizone.storagenode.state.lineage import Birth, SealCommand, birth_batch
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import Staged

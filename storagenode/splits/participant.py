@@ -24,11 +24,11 @@ from trizone.storagenode.core.store_errors import StoreError, StoreFull
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.replacing.causes import Cause
+from trizone.storagenode.replicas.replacing.live_copy import LiveCopy, SourceReplaced
 from trizone.storagenode.replicas.replacing.replacer import HalfReplaced, has_room
 from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.splits.children import Children, SplitPlan, awaits_first_state, plan_of
-from trizone.storagenode.splits.live_copy import LiveCopy, SourceReplaced
 from trizone.storagenode.splits.release import Release
 from trizone.storagenode.state.lineage import SealCommand
 from trizone.storagenode.state.locked import committed_seal

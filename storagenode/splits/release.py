@@ -16,9 +16,9 @@ from trizone.cluster.key_range import ALL_KEYS
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
+from trizone.storagenode.replicas.replacing.live_copy import Destination, LiveCopies, LiveCopy
 from trizone.storagenode.replicas.replacing.replacer import Replacement
 from trizone.storagenode.snapshots.copier import SnapshotCopier
-from trizone.storagenode.splits.live_copy import Destination, LiveCopies, LiveCopy
 from trizone.storagenode.state.lineage import release_batch
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.store import Staged
@@ -55,10 +55,9 @@ class Release:
             while not copy.rows.complete:
                 await copy.advance()
             build = partial(_finish, parent, copy)
-            async with self._copier.covering(parent):
-                await self._replacer.replace(
-                    parent, Replacement(Cause.PARENT, build, lambda: parent.partition.split is not None)
-                )
+            await self._replacer.replace(
+                parent, Replacement(Cause.PARENT, build, lambda: parent.partition.split is not None)
+            )
 
     async def shrink_snapshot(self, parent: HostedReplica) -> bool:
         """Replace a snapshot that may hold the children's rows. Return False only if that was tried and failed."""

@@ -2,14 +2,13 @@
 
 from collections.abc import Callable
 
-from trizone.storagenode.core.load_level import NodeJob
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.registry import Replicas
+from trizone.storagenode.replicas.replacing.live_copy import LiveCopies
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.splits.children import Children
 from trizone.storagenode.splits.coordinator import SplitCoordinator
-from trizone.storagenode.splits.live_copy import LiveCopies
 from trizone.storagenode.splits.members import MemberCalls
 from trizone.storagenode.splits.participant import Participant
 from trizone.storagenode.splits.participants import Participants
@@ -25,10 +24,13 @@ class Splits:
     """
 
     def __init__(
-        self, parts: NodeParts, copier: SnapshotCopier, registry: Callable[[], Replicas], beat_soon: Callable[[], None]
+        self,
+        parts: NodeParts,
+        copier: SnapshotCopier,
+        copies: LiveCopies,
+        registry: Callable[[], Replicas],
+        beat_soon: Callable[[], None],
     ) -> None:
-        share = parts.level.shares[NodeJob.LIVE_COPIES]
-        self.copies = copies = LiveCopies(parts.stores, parts.executor, copier.pace, share)
         release = Release(parts, copies, copier)
 
         def participant(hosted: HostedReplica) -> Participant:

@@ -11,23 +11,21 @@ A *suspect* is a kept store that must be verified before it is used. An empty *s
 """
 
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import partial
-from operator import call
 from typing import Protocol
 
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.replication.replica import Replica
-from trizone.storagenode.log.node_log import NodeLog
+from trizone.storagenode.log.node_log import NodeLog, RecoveredReplica
 from trizone.storagenode.storage.checkpoints.record import CheckpointKind
+from trizone.storagenode.storage.generations import Choice, Ids
 from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
+from trizone.storagenode.storage.snapshot_recovery import log_continues
 from trizone.storagenode.storage.stop_files import LastStop
 from trizone.storagenode.storage.store import Store, StoreBroken, StoreError, Stores
 
-type Ids = tuple[int, int]
-"""The ids of a partition and of its replica on this node."""
-type Write = Callable[[Callable[[], None]], None]
-"""Runs a write, and finds room for it on a full disk."""
+__all__ = ["Custody", "Held", "Ids", "is_relied_on", "is_settled"]
 
 _log = logging.getLogger(__name__)
 
@@ -43,6 +41,11 @@ class Held(Protocol):
 def is_relied_on(store: Store) -> bool:
     """Return whether the log relies on an open store's checkpoint, or is about to."""
     return store.checkpoints is not None and store.checkpoints.is_relied_on
+
+
+def is_settled(store: Store) -> bool:
+    """Return whether an open store has no former generation in its replica's folder."""
+    return store.checkpoints is None or store.checkpoints.is_settled
 
 
 class Custody:
@@ -116,37 +119,19 @@ class Custody:
             return None
         return partial(self._folder.remove_all, *_ids(held)) if newest.position <= checkpoints.base_position else None
 
-    def stop_relying(self, held: Held, *, is_replaced: bool = False) -> bool:
-        """Let the checkpoint be revoked and the store replaced, if another base allows it. Return whether it does.
-
-        `is_replaced`: the log has recorded a peer's snapshot, which is the base from now on.
-        """
-        if not (is_relied_on(held.store) or held.store.is_stand_in):
-            return True
-        if not (is_replaced or self._has_other_base(_ids(held))):
+    def stop_relying(self, held: Held) -> bool:
+        """Let a settled store's checkpoint be revoked, if another base allows it. Return whether it does."""
+        checkpoints = held.store.checkpoints
+        if checkpoints is None or not (checkpoints.is_settled and self._has_other_base(_ids(held))):
             return False
-        if (checkpoints := held.store.checkpoints) is not None:
-            checkpoints.is_relied_on, checkpoints.base_position = False, 0
+        checkpoints.is_relied_on, checkpoints.base_position = False, 0
         return True
 
-    async def revoke(self, held: Held, executor: BlockingExecutor, write: Write | None = None) -> None:
+    async def revoke(self, held: Held, executor: BlockingExecutor) -> None:
         """Revoke a checkpoint that is not relied on, in a thread. Raises StoreError."""
         if (checkpoints := held.store.checkpoints) is not None and checkpoints.is_pinning:
             with checkpoints.suspended():
-                await executor.run(partial(write or call, checkpoints.revoke))
-
-    async def clear_for_swap(self, held: Held, executor: BlockingExecutor, write: Write | None) -> None:
-        """Remove the record that a power cut could pair with a new file, once `stop_relying` has allowed that.
-
-        A store that has failed its verification goes as a whole. Raises OSError, as the other steps of a swap do.
-        """
-        if held.store.is_stand_in:
-            await executor.run(partial(write or call, partial(self._stores.forget_checkpoint, *_ids(held))))
-            await executor.run(partial(self._stores.discard, *_ids(held)))
-        try:
-            await self.revoke(held, executor, write)
-        except StoreError as error:
-            raise error.__cause__ or error from None
+                await executor.run(checkpoints.revoke)
 
     def survives_failed_sync(self, held: Held) -> bool:
         """Return whether the store is kept after a failed sync, and so must return to its checkpoint."""
@@ -158,6 +143,20 @@ class Custody:
         return self._stores.reopen(*ids, trusts_cache=trusts_cache)
 
     # --- closed stores ---
+
+    def adopt_generations(self, logged: Mapping[int, RecoveredReplica], *, has_lost_writes: bool = False) -> None:
+        """Finish or undo the replacements that the last process has left. It precedes all else. Raises OSError.
+
+        If the log `has_lost_writes`, a chosen generation also stays if its replica has no other.
+        """
+
+        def is_continued(choice: Choice) -> bool:
+            if (found := logged.get(choice.partition)) is None or found.replica != choice.replica:
+                return False
+            is_only_copy = has_lost_writes and not self._stores.exists(*choice.ids)
+            return is_only_copy or log_continues(found, choice.position, choice.epoch)
+
+        self._stores.adopt(is_continued)
 
     def is_kept(self, ids: Ids) -> bool:
         """Return whether the store may be the only copy of what the log has trimmed. Raises OSError."""

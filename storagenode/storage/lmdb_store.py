@@ -12,7 +12,7 @@ complete (`integrity.tallies`). The *row sum* covers the replicated rows, and a 
 
 import copy
 import threading
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Sequence
 from contextlib import closing, suppress
 from functools import partial
 from itertools import islice
@@ -56,6 +56,7 @@ from trizone.storagenode.storage.row_sums import (
     verify_row,
 )
 from trizone.storagenode.storage.store import Applied, OperationIdRow, Space, Store, StoreBroken, StoreError, WriteBatch
+from trizone.storagenode.storage.store_folder import StoreFolder
 
 EXAMINED_ENTRIES: Final = 16
 """Writes ask whether a small store has become large only once in so many log entries."""
@@ -76,7 +77,6 @@ class LmdbStore:
         *,
         map_bytes: int = FIRST_MAP_BYTES,
         copied: bool = False,
-        is_file: bool = False,
         later_on: Disk | None = None,
         syncs: bool = True,
         disk: Disk | None = None,
@@ -86,11 +86,10 @@ class LmdbStore:
         """Open the store at `path`, or create it in an existing folder. Without a path, it stays in memory.
 
         - `map_bytes`: the first size of its memory map.
-        - `copied`: `path` is a file, the copy of some replica's store of the same partition; it becomes this replica's.
-        - `is_file`: `path` is a file, not a folder.
+        - `copied`: its file is the copy of some replica's store of the same partition; it becomes this replica's.
         - `later_on`: the store begins empty and in memory, and creates its folder on this disk when it has to.
-        - `syncs`: if False, `sync` does nothing, and there are no checkpoints.
-        - `disk`: the store is a replica's own, and has checkpoints on this disk.
+        - `syncs`: if False, `sync` does nothing.
+        - `disk`: the store has checkpoints on this disk.
         - `large`: the rule by which it is large.
         - `is_relied_on`: the log relies on its checkpoint, whatever the record says.
 
@@ -98,23 +97,21 @@ class LmdbStore:
         it.
         """
         self._environment: Environment | MemoryEnvironment = (
-            Environment(path, map_bytes, is_file=copied or is_file, create=not copied)
-            if path and later_on is None
-            else MemoryEnvironment(later_on, path)
+            Environment(path, map_bytes) if path and later_on is None else MemoryEnvironment(later_on, path)
         )
         self.pages = self._environment.pages
         self._syncs = syncs
         self._large, self._is_large, self._examine_at = large, False, 0
         self._owner = partition, replica
         self._is_deflated = False  # whether its format row allows deflated rows
-        self._disk = (disk or later_on) if syncs else None
+        self._disk = disk or later_on
         self.checkpoints: Checkpoints | None = None
         self.is_stand_in = False
         self._walk_lock = threading.Lock()  # held while a slice of a walk runs in another thread
         self._sum = RowSum()
         self.keys, self.encrypted = ReplicaKeys(), False
         try:
-            self._keep_checkpoints(path, is_relied_on=is_relied_on)
+            self._keep_checkpoints(is_relied_on=is_relied_on)
             self.encrypted = self._raw_meta_row(layout.ENCRYPTION_KEY) is not None
             self._claim(partition, replica, copied=copied)
             self._applied = self._load_applied()
@@ -140,6 +137,12 @@ class LmdbStore:
     @is_large.setter
     def is_large(self, is_large: bool) -> None:
         self._is_large = is_large
+
+    @property
+    def folder(self) -> StoreFolder:
+        """The folder of a store that is on the disk."""
+        assert isinstance(self._environment, Environment)
+        return self._environment.folder
 
     @property
     def is_known_large(self) -> bool:
@@ -328,6 +331,8 @@ class LmdbStore:
             if is_summed(key):
                 before = before if form is None else form.summed(key, before)
                 moved.append((key, row_hash(key, value and plain_header(key, value)) - row_hash(key, before)))
+        if batch.appended:
+            moved += _append_rows(batch.appended, writing, form, tally_changes)
         if is_encrypted:
             row_sum, row = self._sum.encrypted_after(moved, self.keys)
             if row is not None:  # None without the encryption keys, when the sum is unchanged
@@ -396,12 +401,12 @@ class LmdbStore:
             assert not self.is_stand_in, "the folder holds the real store"
             self._environment = self._environment.to_disk(FIRST_MAP_BYTES)
             self.pages = self._environment.pages
-            self._keep_checkpoints(self._environment.path)
+            self._keep_checkpoints()
         return self._environment
 
-    def _keep_checkpoints(self, folder: str, *, is_relied_on: bool = False) -> None:
+    def _keep_checkpoints(self, *, is_relied_on: bool = False) -> None:
         if self._disk is not None and isinstance(self._environment, Environment):
-            self.checkpoints = self._environment.keep_checkpoints(self._disk, folder)
+            self.checkpoints = self._environment.keep_checkpoints(self._disk)
             self.checkpoints.resume(is_relied_on=is_relied_on)
 
     def sync(self) -> None:
@@ -443,13 +448,6 @@ class LmdbStore:
         self.checkpoints, self.is_stand_in = other.checkpoints, other.is_stand_in
         self._is_large, self._examine_at = False, 0
         self._is_large = self.is_large
-
-    def swap(self, other: LmdbStore, file: str) -> None:
-        """As `take_over`, for a new store whose file was renamed to `file`."""
-        self.take_over(other)
-        self._on_disk().renamed(file)
-        if self._disk is not None:  # the caller has revoked the checkpoint, so no `resume` is needed, which could fail
-            self.checkpoints = self._on_disk().keep_checkpoints(self._disk, file.rpartition("/")[0])
 
     def close(self) -> None:
         """Close without syncing. This ends copies, and waits for a running sync or slice of a walk."""
@@ -504,6 +502,20 @@ def _verify_meta(key: bytes, value: bytes) -> None:
     """Check a row only if it sorts before the items, as metadata rows do."""
     if key < layout.ITEM:
         verify_row(key, value)
+
+
+def _append_rows(
+    rows: Sequence[Row], writing: lmdb.Transaction[bytes], form: RowForm | None, tally_changes: tallies.TallyChanges
+) -> Moved:
+    """Write sorted rows of any kinds behind the last one, which fills each page."""
+    stored = rows if form is None else [(key, form.stored(key, value)) for key, value in rows]
+    with writing.cursor() as cursor:
+        if cursor.putmulti(stored, append=True)[1] != len(rows):
+            raise StoreBroken("a damaged page has rows out of order")
+    for key, value in stored:
+        if tallies.is_tallied(key):
+            tally_changes.move(key, None, value)
+    return [(key, row_hash(key, plain_header(key, value))) for key, value in rows if is_summed(key)]
 
 
 def _delete_old_ids(writing: lmdb.Transaction[bytes], position: int, tally_changes: tallies.TallyChanges) -> None:

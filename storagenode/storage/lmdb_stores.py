@@ -1,8 +1,8 @@
 """The folders of a node's stores: where each replica's LMDB environment lies, and the trash for dropped ones.
 
 This implements `store.Stores`. A new store *begins* in memory and gets its folder only later; a file lists such stores,
-so that a restart can check them against the log. A replacement is built in a *staging* folder, and then renamed into
-place. A *checkpoint* is the synced state to which a store returns after a power cut.
+so that a restart can check them against the log. A replacement is a new *generation*
+(`generations.py`). A *checkpoint* is the synced state to which a store returns after a power cut.
 """
 
 import errno
@@ -24,8 +24,9 @@ from trizone.storagenode.storage.checkpoints.record import (
     roll_back,
     uncache_store,
 )
+from trizone.storagenode.storage.generations import Choice, Generations
 from trizone.storagenode.storage.large_stores import LargeStores
-from trizone.storagenode.storage.lmdb_restoration import RESTORED_FILE, LmdbRestoration
+from trizone.storagenode.storage.lmdb_generation import LmdbGeneration
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.trash import Trash
 
@@ -41,7 +42,7 @@ class LmdbStores:
         self._disk = disk
         self._directory = directory
         self._syncs = syncs
-        self._staging = f"{directory}.staged"
+        self._generations = Generations(disk, directory)
         self._trash = Trash(disk, trash, wall)
         self._forgotten = Trash(disk, f"{trash.rpartition('/')[0]}/forgotten", wall)  # it is never emptied
         self._begun = BegunStores(disk, f"{directory}.begun")
@@ -76,6 +77,7 @@ class LmdbStores:
 
     def reopen(self, partition: int, replica: int, *, trusts_cache: bool = False) -> LmdbStore:
         """Return a closed store to its checkpoint, check its pages, by default as the disk has them, and open it."""
+        self._generations.fall_back((partition, replica))
         if not self._disk.exists(f"{(path := self._path(partition, replica))}/{DATA_FILE}"):
             raise StoreBroken("its file is missing")
         if not trusts_cache:
@@ -84,7 +86,9 @@ class LmdbStores:
         if damage := self.structural_damage(partition, replica):
             raise StoreBroken(damage)
         allocate_lock_file(self._disk, path)
-        return LmdbStore(path, partition, replica, disk=self._disk, large=self.large, is_relied_on=True)
+        return LmdbStore(
+            path, partition, replica, syncs=self._syncs, disk=self._disk, large=self.large, is_relied_on=True
+        )
 
     def has_begun(self, partition: int, replica: int) -> bool:
         """Whether the replica's store began in memory, in this run or an earlier one."""
@@ -92,30 +96,40 @@ class LmdbStores:
 
     def exists(self, partition: int, replica: int) -> bool:
         """Whether the replica has a store on the disk."""
-        return self._disk.exists(self._path(partition, replica))
+        return self._generations.has_successor((partition, replica)) or self._disk.exists(
+            self._path(partition, replica)
+        )
 
     def existing(self) -> list[tuple[int, int]]:
         """(partition, replica) of every store that is there, or has begun."""
-        found = set(self._begun.slots)
+        found = {*self._begun.slots, *(choice.ids for choice in self._generations.choices())}
         for name in self._disk.list(self._directory) if self._disk.exists(self._directory) else ():
             partition, _, replica = name.partition("-")
             found.add((int(partition, 16), int(replica, 16)))
         return sorted(found)
 
-    def restore(self, partition: int, replica: int) -> LmdbRestoration:
-        """Start restoring a store from a copy, outside the replica's folder, which a drop may remove meanwhile."""
-        self._disk.make_directory(self._staging)
-        return self._restoration(partition, replica, f"{self._staging}/{partition:016x}-{replica:016x}-{RESTORED_FILE}")
+    def stage(self, partition: int, replica: int) -> LmdbGeneration:
+        """Begin a new generation, outside the replica's folder, which a drop may remove meanwhile."""
 
-    def stage(self, partition: int, replica: int) -> LmdbRestoration:
-        """Start building a store as `restore` does, but under another file name, so that both can run at once."""
-        self._disk.make_directory(self._staging)
-        return self._restoration(partition, replica, f"{self._staging}/{partition:016x}-{replica:016x}.mdb")
+        def open_store(path: str, copied: bool) -> LmdbStore:
+            return LmdbStore(
+                path, partition, replica, copied=copied, syncs=self._syncs, disk=self._disk, large=self.large
+            )
 
-    def receive(self, partition: int, replica: int) -> LmdbRestoration:
-        """Start building a store under a third name, for a download, which waits for neither of the others."""
-        self._disk.make_directory(self._staging)
-        return self._restoration(partition, replica, f"{self._staging}/{partition:016x}-{replica:016x}-received.mdb")
+        return LmdbGeneration(self._disk, self._generations, (partition, replica), open_store)
+
+    def adopt(self, is_continued: Callable[[Choice], bool]) -> None:
+        """Settle the generations that an earlier process has chosen, if the log continues them."""
+        self._generations.adopt(is_continued, self._trash)
+
+    @property
+    def has_unused(self) -> bool:
+        """Whether a former generation waits for its deletion."""
+        return self._generations.has_unused
+
+    def delete_unused(self) -> None:
+        """Delete the former generations."""
+        self._generations.delete_unused()
 
     def file_bytes(self, partition: int, replica: int) -> int:
         """The size of a store's file, or 0 if that cannot be opened."""
@@ -141,7 +155,7 @@ class LmdbStores:
     def checkpoint_kind(self, partition: int, replica: int) -> CheckpointKind:
         """What the record of a closed store's checkpoint says."""
         try:
-            return kind_of(read_record(self._disk, self._path(partition, replica)))
+            return kind_of(read_record(self._disk, self._generations.current_path((partition, replica))))
         except OSError as error:
             if error.errno != errno.EIO:
                 raise
@@ -152,22 +166,14 @@ class LmdbStores:
         remove_record(self._disk, self._path(partition, replica))
 
     def clear_staged(self) -> None:
-        """Delete the staged and partly restored stores that an earlier process left."""
-        if self._disk.exists(self._staging):
-            self._disk.remove_tree(self._staging)
+        """Delete the generations that an earlier process has left unchosen."""
+        self._generations.clear_staged()
         remove_half_restored(self._disk, (self._path(*ids) for ids in self.existing()))
-
-    def _restoration(self, partition: int, replica: int, path: str) -> LmdbRestoration:
-        return LmdbRestoration(
-            self._disk,
-            self._path(partition, replica),
-            lambda file, copied: self._open_file(file, partition, replica, copied=copied),
-            path,
-        )
 
     def retire(self, partition: int, replica: int) -> None:
         """Move a closed store to the trash. Delete it if the disk has no space even for that."""
         self._begun.remove(partition, replica)
+        self._generations.abandon_successors((partition, replica))
         path = self._path(partition, replica)
         if not self._disk.exists(path):
             return
@@ -196,14 +202,11 @@ class LmdbStores:
 
     def discard(self, partition: int, replica: int) -> None:
         """Throw a closed store away. It stays listed as begun, since the log must still hold its replica."""
+        self._generations.abandon_successors((partition, replica))
         path = self._path(partition, replica)
         if self._disk.exists(path):
             self._disk.remove_tree(path)
             self._disk.sync_directory(self._directory)
 
     def _path(self, partition: int, replica: int) -> str:
-        return f"{self._directory}/{partition:016x}-{replica:016x}"
-
-    def _open_file(self, path: str, partition: int, replica: int, *, copied: bool) -> LmdbStore:
-        allocate_lock_file(self._disk, path, is_file=True)
-        return LmdbStore(path, partition, replica, copied=copied, is_file=True, syncs=self._syncs, large=self.large)
+        return self._generations.settled_path((partition, replica))

@@ -21,6 +21,7 @@ from trizone.storagenode.storage.lmdb_environment import Environment
 from trizone.storagenode.storage.memory_environment import MemoryEnvironment
 from trizone.storagenode.storage.row_form import Rows
 from trizone.storagenode.storage.row_sums import ALL, KeyRange, RowCheck, RowWalk
+from trizone.storagenode.storage.store_folder import StoreFolder
 
 FILE_ORDER_BYTES_MIN: Final = 64 << 10
 """A smaller store has so few pages that it is walked by key."""
@@ -67,7 +68,7 @@ class WalkReader:
             first = next(found, None)  # opens the read transaction now
             return partial(walk.take, found if first is None else chain((first,), found), rows, gaps[-1][1])
         assert isinstance(environment, Environment)
-        file = opened.enter_context(closing(_StoreFile(environment.file, environment.page_bytes, walk)))
+        file = opened.enter_context(closing(_StoreFile(environment.folder, environment.page_bytes, walk)))
         # The pin keeps a write during the slice from replacing a page while it is being read.
         transaction = next(opened.enter_context(closing(environment.scan(self._pin))))
         if walk.stage is WalkStage.SWEEP:
@@ -127,12 +128,12 @@ def _balanced(stored: Iterable[Row], checked: RowCheck) -> Rows:
 class _StoreFile:
     """A store's file, open for one slice. What it cannot read is left to LMDB, which reports the cause."""
 
-    def __init__(self, path: str, page_bytes: int, walk: FileWalk) -> None:
+    def __init__(self, folder: StoreFolder, page_bytes: int, walk: FileWalk) -> None:
         self._page_bytes = page_bytes
         self._walk = walk
         self._descriptor = -1
         with suppress(OSError):
-            self._descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+            self._descriptor = folder.open_data(lambda path: os.open(path, os.O_RDONLY | os.O_CLOEXEC))
             stop_readahead(self._descriptor)
 
     def read(self, pages: range) -> bytes:

@@ -5,7 +5,7 @@ a test uses once. The log has everything that is in here. An empty store that on
 """
 
 from bisect import bisect_left
-from collections.abc import Callable, Generator, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
@@ -62,6 +62,10 @@ class _Cursor:
     def delete(self) -> None:
         """Delete the current row, which leaves the cursor on the next one, as in LMDB."""
         self._rows.pop(self._keys.pop(self._at))
+
+    def putmulti(self, rows: Sequence[tuple[bytes, bytes]], *, append: bool) -> tuple[int, int]:  # noqa: ARG002
+        """Write rows, and return how many were given and how many were new."""
+        return len(rows), sum(self._rows.replace(key, value) is None for key, value in rows)
 
     def iterprev(self, *, values: bool = True) -> Iterator[Any]:
         return self._iterate(self._keys[self._at :: -1], values)
@@ -171,7 +175,7 @@ class MemoryEnvironment:
         try:
             self._disk.make_directory(self.path)
             allocate_lock_file(self._disk, self.path)
-            environment = Environment(self.path, map_bytes, is_file=False, create=True)
+            environment = Environment(self.path, map_bytes)
             environment.write(lambda writing: writing.cursor().putmulti(rows), lambda: None)
         except (OSError, StoreError) as error:
             if environment is not None:

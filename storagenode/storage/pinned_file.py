@@ -24,6 +24,7 @@ from trizone.storagenode.storage.file_pieces import as_broken, encode_piece
 from trizone.storagenode.storage.lmdb_copy import Convert
 from trizone.storagenode.storage.range_shares import range_shares
 from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES
+from trizone.storagenode.storage.store_folder import StoreFolder
 from trizone.storagenode.storage.write_batch import Applied
 
 READ_ERRORS_MAX: Final = 10
@@ -36,11 +37,11 @@ class PinnedFile:
     They raise StoreBroken for damage, ReadInterrupted once the pin has ended, and OSError if they may be repeated.
     """
 
-    def __init__(self, path: str, page_bytes: int, applied: Applied, pin: PinnedState) -> None:
+    def __init__(self, folder: StoreFolder, page_bytes: int, applied: Applied, pin: PinnedState) -> None:
         """`pin` is a read transaction on the file's newest state, which has `applied` so much."""
         self.applied = applied
-        self._read = _open_for_reads(path, page_bytes)
-        with as_broken(), closing(LocalDisk().open(path)) as file:
+        self._read = folder.open_data(lambda path: _open_for_reads(path, page_bytes))
+        with as_broken(), closing(folder.open_data(LocalDisk().open)) as file:
             pages = meta_pages(read_meta(file, page_bytes, pin.id()))
             metas = pages[0] + pages[1]
             self.state = newest_state(lambda offset, size: metas[offset : offset + size])

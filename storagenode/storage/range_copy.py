@@ -3,7 +3,7 @@
 The copy advances in short steps and holds no read transaction between them. The source may be written between steps
 if each of its writes is passed to `mirror`. The targets then always equal the source up to the copy's cursor.
 
-`splits/live_copy.py` calls `step` until the copy is `complete`. A row's *kind* is the first byte of its key. A store's
+`live_copy.py` calls `step` until the copy is `complete`. A row's *kind* is the first byte of its key. A store's
 *row sum* is the sum of its rows' hashes, so the targets' sums must add up to the source's, which `verify` checks.
 If the targets deflate, deflated rows are copied as they are, and count with that size.
 """
@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
 from typing import Final, NamedTuple
 
-from trizone.cluster.key_range import KeyRange
+from trizone.cluster.key_range import ALL_KEYS, KeyRange
 from trizone.dynamo import codec
 from trizone.storagenode.core.store_errors import DAMAGE, StoreError
 from trizone.storagenode.storage import layout
@@ -29,6 +29,8 @@ STEP_BYTES: Final = 256 << 10
 KEYED: Final = frozenset(layout.ROW_KEY_OFFSETS)
 """The kinds of rows that belong to one item or item collection."""
 
+_QUEUES: Final = layout.CHANGE + layout.OPERATION_IDS
+"""The kinds whose new rows follow all others, so that a slow copy would never reach their end."""
 _FIRST: Final = layout.meta_key(b"")
 """The rows before this key describe the store itself."""
 _END: Final = b"\xff"
@@ -49,7 +51,8 @@ class Target(NamedTuple):
 class RangeCopy:
     """Copies the rows of the given `kinds`: those in `KEYED` to the target that owns their key, the others to all.
 
-    The targets stay at position 0. The caller's first write to each gives it its position.
+    The targets stay at position 0. The caller's first write to each gives it its position, and its counts too if one
+    target takes all keys.
     """
 
     def __init__(self, source: Store, targets: Sequence[Target], kinds: Iterable[bytes]) -> None:
@@ -57,8 +60,10 @@ class RangeCopy:
         self._source = source
         self._first_size = source.applied().size
         self._targets = targets
+        self._divides = [target.keys for target in targets] != [ALL_KEYS]
         self._kinds = frozenset(kinds)
         self._cursor = max(_FIRST, min(self._kinds))
+        self._chased_bytes = 0  # of the rows that were added to a queue while the cursor was in it
         self._shared_sum = 0  # of the rows that go to every target, which `verify` must count only once
 
     @property
@@ -83,10 +88,12 @@ class RangeCopy:
         return size
 
     def grown_bytes(self) -> int:
-        """Return about how many bytes the steps count for the growth of the source's items since the copy began."""
+        """Return about how many bytes the steps count for the growth of the source since the copy began."""
         size = self._source.applied().size
         grown = max(0, size - self._first_size)
-        return grown * min(size, self._source.space().live) // size if grown and self._keeps_deflated() else grown
+        if grown and self._keeps_deflated():
+            grown = grown * min(size, self._source.space().live) // size
+        return grown + self._chased_bytes
 
     def passed_bytes(self, live_bytes: int) -> int:
         """Return about how much the copy has passed of a source whose pages, with their unused room, take this much."""
@@ -122,7 +129,10 @@ class RangeCopy:
     def mirror(self, batch: WriteBatch) -> None:
         """Repeat a write of the source. Raises a target's StoreError, after which the copy is useless."""
         cursor, kinds = self._cursor, self._kinds
-        self._write([row for row in layout.rows(batch) if _FIRST <= row[0] < cursor and row[0][:1] in kinds], batch)
+        rows = [row for row in layout.rows(batch) if row[0] >= _FIRST and row[0][:1] in kinds]
+        if cursor[0] in _QUEUES:
+            self._chased_bytes += sum(len(key) + len(value or b"") for key, value in rows if key[0] == cursor[0])
+        self._write([row for row in rows if row[0] < cursor], batch)
 
     def verify(self) -> None:
         """Check a complete copy of all summed rows against the source's row sum. Raises SourceDamaged."""
@@ -149,24 +159,35 @@ class RangeCopy:
 
     def _write(self, rows: list[_Row], mirrored: WriteBatch | None, *, has_deflated: bool = False) -> None:
         """Write rows to their targets; None deletes one. `mirrored` is the source's batch, or None for a step."""
-        shared = {key: value for key, value in rows if key[:1] not in KEYED}
-        for key, value in shared.items():
-            if is_summed(key):
-                self._shared_sum += row_hash(key, value) - row_hash(key, self._targets[0].store.row(key))
-        keyed = [(key[at:], key, value) for key, value in rows if (at := layout.ROW_KEY_OFFSETS.get(key[:1]))]
-        for store, keys in self._targets:
-            low, high = keys.low, keys.high
-            owned = {key: value for row_key, key, value in keyed if low <= row_key < high}
-            applied = self._counted(store, owned, replaces=mirrored is not None)
-            batch = WriteBatch(applied, rows=owned | shared, has_deflated=has_deflated)
-            if mirrored is not None:  # repeat the source's garbage collection
+        for store, owned, applied in self._divided(rows, replaces=mirrored is not None):
+            batch = WriteBatch(applied, has_deflated=has_deflated)
+            if mirrored is None:
+                batch.appended = [(key, value) for key, value in owned if value is not None]
+            else:  # also repeat the source's garbage collection
+                batch.rows = dict(owned)
                 batch.forget_operation_ids_before = mirrored.forget_operation_ids_before
                 batch.forget_changes_to = mirrored.forget_changes_to
                 # With this, `layout.changes_to_forget` lets the target delete as many old changes as the source.
                 batch.passed_changes = 2 * len(mirrored.changes) + mirrored.passed_changes
             forgets = batch.forget_changes_to and layout.CHANGE in self._kinds
-            if batch.rows or forgets or batch.applied != store.applied():
+            if owned or forgets or batch.applied != store.applied():
                 store.write(batch)
+
+    def _divided(self, rows: list[_Row], *, replaces: bool) -> list[tuple[Store, list[_Row], Applied]]:
+        """Return each target, its part of the rows in their order, and its counts once it has them."""
+        first = self._targets[0].store
+        if not self._divides:
+            return [(first, rows, first.applied())]
+        for key, value in dict(rows).items():
+            if key[:1] not in KEYED and is_summed(key):
+                self._shared_sum += row_hash(key, value) - row_hash(key, first.row(key))
+        placed = [(layout.ROW_KEY_OFFSETS.get(row[0][:1]), row) for row in rows]
+        parts = []
+        for store, keys in self._targets:
+            low, high = keys.low, keys.high
+            owned = [row for at, row in placed if at is None or low <= row[0][at:] < high]
+            parts.append((store, owned, self._counted(store, dict(owned), replaces=replaces)))
+        return parts
 
     def _counted(self, store: Store, rows: dict[bytes, bytes | None], *, replaces: bool) -> Applied:
         """Return the counts of `store` once it has these rows. `replaces`: it may already have some of the keys."""

@@ -13,6 +13,7 @@ from typing import Final
 from trizone.cluster.runtime.disk import File
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.system.files import cache_single_pages
+from trizone.storagenode.storage.store_folder import StoreFolder
 
 ROOM_BYTES: Final = 2 << 20
 """How far ahead pages are prepared. That starts once a file has half this size, and repeats when half is left."""
@@ -35,9 +36,8 @@ class RoomAhead:
     another thread.
     """
 
-    def __init__(self, path: str) -> None:
-        """`path`: the environment's file."""
-        self.path = path
+    def __init__(self, folder: StoreFolder) -> None:
+        self._folder = folder
         self._descriptor: int | None = None
         self._end = 0  # the offset up to which pages are prepared
 
@@ -47,14 +47,14 @@ class RoomAhead:
             return
         with suppress(OSError):  # LMDB will report it, if it matters
             if self._descriptor is None:
-                self._descriptor = os.open(self.path, os.O_RDWR | os.O_CLOEXEC)
+                self._descriptor = self._folder.open_data(lambda path: os.open(path, os.O_RDWR | os.O_CLOEXEC))
             cache_single_pages(self._descriptor, max(used, self._end), used + ROOM_BYTES)
             self._end = used + ROOM_BYTES
 
     def can_grow(self) -> bool:
         """Whether the disk has plenty of space, and no quota keeps the file from taking some."""
-        with suppress(OSError), closing(LocalDisk().open(self.path)) as file:
-            if LocalDisk().free(os.path.dirname(self.path)) > PLENTY_BYTES:
+        with suppress(OSError), closing(self._folder.open_data(LocalDisk().open)) as file:
+            if self._folder.open_data(LocalDisk().free) > PLENTY_BYTES:
                 # Only a trial write reveals a quota.
                 size = file.size()
                 try:

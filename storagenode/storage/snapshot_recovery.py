@@ -38,6 +38,15 @@ def log_summary(found: RecoveredReplica) -> LogSummary:
     return LogSummary(found.last_position, spans, first + 1, memberships=memberships)
 
 
+def log_continues(found: RecoveredReplica, position: int, epoch: int) -> bool:
+    """Return whether a recovered log has this committed entry, or begins just after it. Raises LogBroken."""
+    log = log_summary(found)
+    if position == log.first_position - 1:
+        return True
+    epochs = [each for each, start in log.spans if start <= position]
+    return log.first_position <= position <= log.last_position and epochs[-1:] == [epoch]
+
+
 def founding_membership(found: RecoveredReplica) -> Membership:
     """Return the membership that the partition began with, or UNKNOWN if the log does not record it."""
     return next((Membership.decode(data) for position, data in found.memberships if not position), UNKNOWN)

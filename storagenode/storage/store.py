@@ -15,6 +15,7 @@ from trizone.storagenode.core.store_errors import ReadInterrupted, StoreBroken, 
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.checkpoints.record import CheckpointKind
 from trizone.storagenode.storage.encrypted_rows import ItemPage, ReplicaKeys
+from trizone.storagenode.storage.generations import Choice
 from trizone.storagenode.storage.large_stores import LargeStores
 from trizone.storagenode.storage.paging.lookups import StorePages
 from trizone.storagenode.storage.row_sums import RowWalk
@@ -25,10 +26,10 @@ __all__ = [
     "SCHEMA",
     "Applied",
     "CopyProgress",
+    "Generation",
     "IndexCount",
     "OperationIdRow",
     "ReadInterrupted",
-    "Restoration",
     "Space",
     "Staged",
     "Store",
@@ -189,7 +190,7 @@ class Store(StoreRows, Protocol):
     pages: StorePages
     """Tells which pages of its present file are not in memory."""
     checkpoints: Checkpoints | None
-    """The checkpoints of its present file; None in memory, before it is installed, and if it never syncs."""
+    """The checkpoints of its present file; None in memory."""
     is_stand_in: bool
     """Whether it is empty, and only holds the place of a store that is closed until it has been verified."""
     is_large: bool
@@ -248,52 +249,75 @@ class Store(StoreRows, Protocol):
 
 
 class Swap(Protocol):
-    """Owns an open store that is to take the place of a replica's present one."""
+    """Owns an open store that is to take the place of a replica's present one (`generations.py`)."""
+
+    def choose(self) -> None:
+        """Have a start use the new store from now on, if the log continues it. Blocks. Raises StoreError."""
+        ...
+
+    def keep(self) -> None:
+        """Let `discard` leave the chosen store on the disk, because the log is about to record it."""
+        ...
 
     def swap(self, into: Store) -> None:
-        """Install the opened store: `into`, the replica's current store, takes over its contents.
+        """Let `into`, the replica's store, take over the new contents. It touches no file, and cannot fail.
 
-        Call it on the store's writer thread, while neither store has a running scan or sync, and `into` has no
-        checkpoint.
+        Call it on the store's writer thread. The next checkpoint chooses the new store if that is still to do, and
+        moves it into the replica's folder.
         """
         ...
 
     def discard(self) -> None:
-        """Free the new store, or after `swap` the previous contents. Any thread may call it, also repeatedly."""
+        """Delete the new store, or after `swap` close the former one. Any thread may call it, also repeatedly."""
         ...
 
 
-class Restoration(Swap, Protocol):
-    """Builds a store from a copy of any replica of the same partition. All calls block."""
+class Generation(Swap, Protocol):
+    """Builds a store in a folder of its own: empty, or from a copy of any replica of the same partition.
+
+    These calls block, and raise OSError or StoreError.
+    """
+
+    def write_at(self, offset: int, pages: bytes) -> None:
+        """Write pages of the LMDB file. Those that are never written stay holes."""
+        ...
+
+    def read_at(self, offset: int, size: int) -> bytes:
+        """Read what was written."""
+        ...
+
+    def sync(self) -> None:
+        """Make the written pages durable."""
+        ...
+
+    def write_back(self, start: int, end: int) -> None:
+        """Send the written pages in this range to the disk."""
+        ...
+
+    def keep_cached(self, offsets: Sequence[int]) -> None:
+        """Have the written pages at these offsets outlast the others in memory."""
+        ...
 
     def decode(self, data: bytes, sync_bytes: int = SYNC_BYTES) -> Callable[[], None]:
-        """Decode the next bytes of the copy, and return the function that writes them. Both raise StoreError.
+        """Decode the next bytes of a `StoreCopy`, and return the function that writes them.
 
         That function syncs once `sync_bytes` are unsynced. Another thread may decode further bytes while it runs.
         """
         ...
 
-    def write_back(self, size: int) -> None:
-        """Send the last `size` bytes of a paged copy to the disk, once they are written. Raises OSError."""
-        ...
-
-    def keep_cached(self, offsets: Sequence[int]) -> None:
-        """Have the written pages of a paged copy at these offsets outlast the others in memory. Raises OSError."""
-        ...
-
     def open(self) -> Store:
-        """Open the fully written store without installing it. Raises StoreBroken if it is no copy of the partition."""
+        """Open the fully written store. Raises StoreBroken if it is no copy of the partition."""
         ...
 
     def open_empty(self) -> Store:
-        """Instead of `decode` and `open`: a store that has applied nothing yet."""
+        """Instead of writing and `open`: a store that has applied nothing yet."""
         ...
 
 
 class Staged(NamedTuple):
     """A new store, and the means to put it in place."""
 
-    restoration: Swap
+    generation: Swap
     store: Store
 
 
@@ -319,7 +343,7 @@ class Stores(Protocol):
     def reopen(self, partition: int, replica: int, *, trusts_cache: bool = False) -> Store:
         """Return a closed store to its checkpoint, check its pages as the disk has them, and open it as relied on.
 
-        Raises StoreError, OSError.
+        A generation that was not chosen gives way to the former one. Raises StoreError, OSError.
         """
         ...
 
@@ -335,16 +359,21 @@ class Stores(Protocol):
         """(partition, replica) of every store that is there, or has begun."""
         ...
 
-    def restore(self, partition: int, replica: int) -> Restoration:
-        """Begin to make a replica's store from a copy."""
+    def stage(self, partition: int, replica: int) -> Generation:
+        """Begin a new generation for a replica, which need not exist yet and may have others. Raises OSError."""
         ...
 
-    def stage(self, partition: int, replica: int) -> Restoration:
-        """As `restore`, for a replica that need not exist yet. It may run beside a restoration of the same replica."""
+    def adopt(self, is_continued: Callable[[Choice], bool]) -> None:
+        """Settle the generations that an earlier process has chosen, if the log continues them. Raises OSError."""
         ...
 
-    def receive(self, partition: int, replica: int) -> Restoration:
-        """As `restore`, for a peer's file while it arrives. It may run beside both of the others."""
+    @property
+    def has_unused(self) -> bool:
+        """Whether a former generation is still on the disk, although its successor is settled; from memory."""
+        ...
+
+    def delete_unused(self) -> None:
+        """Delete those generations. Raises OSError."""
         ...
 
     def file_bytes(self, partition: int, replica: int) -> int:
@@ -368,7 +397,7 @@ class Stores(Protocol):
         ...
 
     def clear_staged(self) -> None:
-        """Delete the staged and partly restored stores that an earlier process left."""
+        """Delete the generations that an earlier process has left unchosen."""
         ...
 
     def retire(self, partition: int, replica: int) -> None:

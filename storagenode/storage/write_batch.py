@@ -67,6 +67,8 @@ class WriteBatch:
     """How many changes got no row, because every reader has passed them. So many more old rows may be deleted."""
     rows: dict[bytes, bytes | None] = field(default_factory=dict)
     """Rows of other kinds, by their whole keys (`layout`): value, or None to delete."""
+    appended: Sequence[tuple[bytes, bytes]] = ()
+    """Rows of any kinds by their whole keys, in order, that follow all others in the store. Only a copy has them."""
     meta: dict[bytes, bytes | None] = field(default_factory=dict)
     """Named metadata that applying depends on, such as the table's schema."""
     operation_ids: OperationIdRow | None = None
@@ -79,7 +81,7 @@ class WriteBatch:
     encrypts: bool = False
     """The store, which has never held an item, is encrypted from this write on."""
     has_deflated: bool = False
-    """Values in `rows` may be deflated, as those of `Store.uninflated_rows` are. The store must deflate."""
+    """Values in `appended` may be deflated, as those of `Store.uninflated_rows` are. The store must deflate."""
     has_blocks: bool = False
     """The items come from a load in key order, so they may well follow all rows of the store."""
 

@@ -3,7 +3,7 @@
 Stores are not synced as they are written. A *checkpoint* is a synced state inside a store's LMDB file, to which it
 returns after a power cut. It *pins* its pages, so the file grows while it is written. *Revoking* gives the checkpoint
 up and frees them. A store is *unsaved* if no checkpoint has its latest writes. A checkpoint that the log *relies on* is
-never revoked: the replica's entries are *held* back instead, until the next one is durable.
+never revoked: the replica's writes are slowed instead, until the next one is durable (`replicas/pins.py`).
 
 One loop watches the stores and revokes. Another takes checkpoints, one at a time, so a slow sync holds up neither.
 Between checkpoints, it writes back the pages of stores that a bulk load fills, so that they do not reach the disk all
@@ -13,6 +13,7 @@ at once. Other stores are left alone, since clients may soon write the same page
 import asyncio
 from collections.abc import Awaitable
 from dataclasses import dataclass, replace
+from itertools import cycle
 from math import inf
 from typing import Final
 
@@ -21,10 +22,10 @@ from trizone.storagenode.replicas.containment import containing
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.pins import PinBound
 from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.checkpoints.schedule import CheckpointStep, Schedule, Unsaved
-from trizone.storagenode.storage.store import WriteBatch
 
 CHECK_INTERVAL_S: Final = 0.2
 ENTRIES_PER_CHECK: Final = 16
@@ -35,7 +36,7 @@ SWEPT_PER_CHECK: Final = 100
 PAUSE_S: Final = 0.02
 """Between two checkpoints, so that thousands of them leave the disk to the log."""
 RETRY_INTERVAL_S: Final = 5.0
-HOLD_POLL_INTERVAL_S: Final = 0.01
+BOUND_POLL_INTERVAL_S: Final = 0.01
 
 
 @dataclass(slots=True)
@@ -45,7 +46,7 @@ class _Seen:
     position: int
     applied_at: float
     unsaved_since: float | None = None  # when it was first seen unsaved after the last checkpoint or revocation
-    not_before: float = 0.0  # the time of the next attempt, after a lack of space
+    not_before: float = 0.0  # the time of the next attempt, after a failure
 
 
 class Checkpointing:
@@ -58,7 +59,7 @@ class Checkpointing:
         self._seen: dict[int, _Seen] = parts.replicas.notes()
         self._due: dict[int, float] = parts.replicas.notes()  # by partition: pinned bytes as a share of its budget
         self._loaded: dict[int, Checkpoints] = parts.replicas.notes()  # the stores that await a write-back
-        self._held: set[HostedReplica] = set()
+        self._bounded: set[HostedReplica] = set()
         self._wanted = asyncio.Event()
 
     async def run_checks(self) -> None:
@@ -92,45 +93,46 @@ class Checkpointing:
             return
         is_allowed = _may_take(hosted, checkpoints)
         action = self._decide(hosted, checkpoints, seen, now) if is_allowed else CheckpointStep.REVOKE
-        if action is CheckpointStep.HOLD:
-            self._hold(hosted, checkpoints)
-        elif action is CheckpointStep.REVOKE and checkpoints.is_pinning and not checkpoints.is_relied_on:
+        if action is CheckpointStep.REVOKE and checkpoints.is_pinning and not checkpoints.is_relied_on:
             self._due.pop(hosted.partition_id, None)
             seen.unsaved_since = None
             await self._await(hosted, self._parts.custody.revoke(hosted, self._parts.executor))
 
-    def _hold(self, hosted: HostedReplica, checkpoints: Checkpoints) -> None:
-        """Have the replica apply nothing more until its checkpoint is current. Reads go on meanwhile."""
-        if hosted not in self._held:
-            self._held.add(hosted)
-            self._parts.tasks.essential(self._hold_until_current(hosted, checkpoints))
+    def _bound(self, hosted: HostedReplica, checkpoints: Checkpoints, limit_bytes: int, pinned_bytes: int) -> None:
+        """Slow the replica's writes while its checkpoint pins nearly so much, and have the next one taken first."""
+        if hosted not in self._bounded and not self._is_failing(hosted, checkpoints):
+            bound = PinBound(self._parts, hosted, limit_bytes, is_gradual=False)
+            bound.check(pinned_bytes)
+            if bound.hurries:
+                self._bounded.add(hosted)
+                self._parts.tasks.essential(self._advance(hosted, checkpoints, bound))
 
-    async def _hold_until_current(self, hosted: HostedReplica, checkpoints: Checkpoints) -> None:
-        queue, ended = hosted.applying, asyncio.Event()
-
-        async def wait(_batch: WriteBatch) -> None:
-            await ended.wait()
-
-        queue.gatherers += 1
-        queue.mirrors.append(wait)
+    async def _advance(self, hosted: HostedReplica, checkpoints: Checkpoints, bound: PinBound) -> None:
+        """Ask for checkpoints until the pin is far from its bound, or they fail."""
         try:
-            while checkpoints is hosted.store.checkpoints and checkpoints.is_relied_on:
-                queue.flush()  # these entries are answered, so a read would apply them
-                if checkpoints.is_current or not _may_take(hosted, checkpoints) or self._is_failing(hosted):
+            while bound.hurries and checkpoints is hosted.store.checkpoints and checkpoints.is_relied_on:
+                if bound.holds:
+                    hosted.applying.flush()  # these entries are answered, so a read would apply them
+                if (
+                    checkpoints.is_current
+                    or not _may_take(hosted, checkpoints)
+                    or self._is_failing(hosted, checkpoints)
+                ):
                     break
                 self._queue(hosted, inf)
-                await asyncio.sleep(HOLD_POLL_INTERVAL_S)
+                bound.check(checkpoints.pinned_bytes())
+                await asyncio.sleep(BOUND_POLL_INTERVAL_S)
+        except (StoreBroken, StoreFull) as error:
+            self._cannot_read(hosted, error)
         finally:
-            queue.mirrors.remove(wait)
-            queue.gatherers -= 1
-            ended.set()
+            bound.close()
             checkpoints.delays_resize = False  # the next write resizes the map, or asks again
-            self._held.remove(hosted)
+            self._bounded.remove(hosted)
 
-    def _is_failing(self, hosted: HostedReplica) -> bool:
+    def _is_failing(self, hosted: HostedReplica, checkpoints: Checkpoints) -> bool:
         """Return whether the last attempt has failed, so that waiting for the next would stall the partition."""
-        lacks_space = self._parts.clock.boottime() < self._seen[hosted.partition_id].not_before
-        return lacks_space or hosted.errors.is_failing(ReplicaWork.CHECKPOINT)
+        is_pausing = self._parts.clock.boottime() < self._seen[hosted.partition_id].not_before
+        return is_pausing or checkpoints.has_failed or hosted.errors.is_failing(ReplicaWork.CHECKPOINT)
 
     def _queue(self, hosted: HostedReplica, urgency: float) -> None:
         self._due[hosted.partition_id] = urgency
@@ -147,7 +149,7 @@ class Checkpointing:
             self._cannot_read(hosted, error)
             return None
         age_s, idle_s = now - seen.unsaved_since, now - seen.applied_at
-        is_wanted = checkpoints.is_wanted or not checkpoints.base_position
+        is_wanted = checkpoints.is_wanted or checkpoints.lacks_base
         flags = checkpoints.delays_resize, hosted.store.is_large, checkpoints.is_relied_on, is_wanted
         store = Unsaved(live, pinned, checkpoints.is_pinning, age_s, idle_s, *flags)
         # Deletes must not grow the file of a table that fills the disk, by the pages that a checkpoint pins.
@@ -155,19 +157,26 @@ class Checkpointing:
         action = self._schedule.decide(store, short_of_space=is_short)
         if action is CheckpointStep.TAKE and checkpoints.may_begin:
             self._queue(hosted, pinned / self._schedule.budget_bytes(live) + (checkpoints.is_relied_on and is_wanted))
+        if checkpoints.is_relied_on:
+            self._bound(hosted, checkpoints, self._schedule.limit_bytes(live), pinned)
         if checkpoints.has_loaded:
             self._loaded[hosted.partition_id] = checkpoints
             self._wanted.set()
         return action
 
     async def run_syncs(self) -> None:
-        """Take the checkpoints that are due, the most overdue first, and write back loads, until cancelled."""
+        """Take the checkpoints that are due, and write back loads, until cancelled.
+
+        The most overdue store and the one that has waited longest take turns. A busy one is overdue again at once.
+        """
+        by_urgency = cycle((True, False))
         while True:
             await self._wanted.wait()
             self._wanted.clear()
             await self._write_back()
             while self._due:
-                del self._due[partition := max(self._due, key=self._due.__getitem__)]
+                partition = max(self._due, key=self._due.__getitem__) if next(by_urgency) else next(iter(self._due))
+                del self._due[partition]
                 if (hosted := self._parts.replicas.get(partition)) is not None:
                     with containing(hosted, ReplicaWork.CHECKPOINT):
                         await self._take(hosted)
@@ -189,7 +198,7 @@ class Checkpointing:
         if not checkpoints.may_begin:  # a later check finds it due again
             return
         try:
-            finish = checkpoints.begin(hosted.store.applied().position)
+            finish = checkpoints.begin(hosted.store.applied())
         except (StoreBroken, StoreFull) as error:
             self._cannot_read(hosted, error)
             return
@@ -197,7 +206,8 @@ class Checkpointing:
         with checkpoints.suspended():
             await self._await(hosted, self._parts.executor.run(finish))
         if checkpoints.delays_resize and checkpoints.is_relied_on and not hosted.dropped:
-            self._hold(hosted, checkpoints)  # few pages are unsynced now, so the wait is short
+            # Only a current checkpoint lets the map grow. Few pages are unsynced now, so the wait is short.
+            self._bound(hosted, checkpoints, 0, 0)
 
     def _cannot_read(self, hosted: HostedReplica, error: Exception) -> None:
         if isinstance(error, StoreFull):
@@ -209,14 +219,21 @@ class Checkpointing:
         self._seen[hosted.partition_id].not_before = self._parts.clock.boottime() + RETRY_INTERVAL_S
 
     async def _await(self, hosted: HostedReplica, work: Awaitable[None]) -> None:
-        """Await work that syncs. If that fails, the store is repaired, or the node stops."""
+        """Await work that syncs. If that fails, the store is repaired, or the node stops.
+
+        An error in a generation that was replaced meanwhile does not count, since its checkpoint was durable before.
+        """
+        checkpoints = hosted.store.checkpoints
         try:
             await work
         except StoreFull:
             if not hosted.dropped:
                 self._retry_later(hosted)
         except StoreBroken as error:
-            await hosted.lifecycle.sync_failed(error, self._parts.executor)
+            if checkpoints is hosted.store.checkpoints:
+                await hosted.lifecycle.sync_failed(error, self._parts.executor)
+                if hosted.allows(StorePurpose.ADVANCE):  # it was damaged before, so it stays until a peer's copy comes
+                    self._retry_later(hosted)
 
 
 def _is_unsaved(hosted: HostedReplica) -> bool:

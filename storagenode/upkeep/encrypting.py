@@ -14,20 +14,17 @@ import logging
 from functools import partial
 from typing import Final
 
-from trizone.cluster.key_range import ALL_KEYS
-from trizone.storagenode.core.store_errors import StoreError, StoreFull, is_out_of_space
+from trizone.storagenode.core.store_errors import StoreError, is_out_of_space
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
-from trizone.storagenode.replicas.replacing.replacer import HalfReplaced, Replacement, has_room
+from trizone.storagenode.replicas.replacing.live_copy import LiveCopies, SourceReplaced
+from trizone.storagenode.replicas.replacing.replacer import HalfReplaced
 from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.snapshots.snapshots import Snapshots
-from trizone.storagenode.splits.live_copy import Destination, LiveCopies, LiveCopy, SourceReplaced
-from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.custody import is_relied_on
+from trizone.storagenode.storage.custody import is_settled
 from trizone.storagenode.storage.range_copy import SourceDamaged
-from trizone.storagenode.storage.store import Staged, WriteBatch
 
 CHECK_SECONDS: Final = 1.0
 RETRY_SECONDS: Final = 10.0
@@ -50,7 +47,6 @@ class Encrypting:
         self._executor = parts.executor
         self._replicas = parts.replicas
         self._snapshots = snapshots
-        self._replacer = parts.replacer
         self._copies = copies
         self._not_before: dict[int, float] = parts.replicas.notes()
         self._fresh_after = -1  # the findings of plain data when the log last began afresh
@@ -86,19 +82,10 @@ class Encrypting:
 
     async def _rewrite(self, hosted: HostedReplica) -> None:
         """Copy all rows into an encrypted store and swap it in, unless the partition has split meanwhile."""
-        copies = 2 if is_relied_on(hosted.store) else 1  # such a store needs a snapshot during the swap
-        if not has_room(self._space, Cause.ENCRYPTION, copies * hosted.store.space().live):
-            raise StoreFull("the disk has no space for a copy")
-        destination, split = Destination(hosted.partition_id, hosted.replica.replica, ALL_KEYS), hosted.partition.split
-        async with self._copies.open(hosted, [destination], layout.VERSIONS, encrypts=True) as copy:
-            while not copy.rows.complete:
-                await copy.advance()
-            build = partial(_finish, hosted, copy)
-            replacement = Replacement(Cause.ENCRYPTION, build, lambda: hosted.partition.split == split)
-            async with self._snapshots.copier.covering(hosted):
-                if await self._replacer.replace(hosted, replacement):
-                    self.rewritten += 1
-                    self._snapshots.keeper.want_base(hosted)
+        split = hosted.partition.split
+        if await self._copies.rewrite(hosted, Cause.ENCRYPTION, lambda: hosted.partition.split == split):
+            self.rewritten += 1
+            self._snapshots.keeper.want_base(hosted)
 
     async def _remove_leftovers(self) -> None:
         """Take the next step in removing plain data from the log and the trash, once all replicas are encrypted."""
@@ -128,11 +115,11 @@ class Encrypting:
                 _log.info("no unencrypted copy of any item is left on this node")
 
     def _replicas_are_encrypted(self) -> bool:
-        """Whether no store, staged store or snapshot is plain. Asks for the snapshots that replace plain ones."""
-        done = not (self._replicas.changing or self._copies.has_plain)
+        """Whether no generation of a store, and no snapshot, is plain. Asks for snapshots in place of plain ones."""
+        done = not (self._replicas.changing or self._copies.has_plain or self._stores.has_unused)
         for hosted in self._replicas:
             is_unknown = hosted.locked and not hosted.store.encrypted  # its deferred entries may be plain
-            is_unknown |= hosted.store.is_stand_in
+            is_unknown |= hosted.store.is_stand_in or not is_settled(hosted.store)  # its former generation may be
             if is_unknown or _has_plain_store(hosted) or hosted.replica.wanted_snapshot is not None:
                 done = False
             elif not all(
@@ -141,14 +128,6 @@ class Encrypting:
                 done = False
                 self._snapshots.keeper.want_base(hosted)
         return done
-
-
-async def _finish(hosted: HostedReplica, copy: LiveCopy) -> Staged:
-    """Verify the copy, and give it the store's position and any record that a split has deleted its items."""
-    copy.check()
-    copy.rows.verify()
-    released = {layout.RELEASED_KEY: hosted.store.row(layout.RELEASED_KEY)}
-    return copy.finish(WriteBatch(hosted.store.applied(), rows=released))
 
 
 def _has_plain_store(hosted: HostedReplica) -> bool:

@@ -48,6 +48,12 @@ class _Reopened:
         self._store = custody.reopen(ids, trusts_cache=trusts_cache)
         return self._store
 
+    def choose(self) -> None:
+        """Do nothing, since it is in the replica's own folder."""
+
+    def keep(self) -> None:
+        """Do nothing, since it is never deleted."""
+
     def swap(self, into: Store) -> None:
         assert self._store is not None
         into.take_over(self._store)
@@ -74,7 +80,7 @@ class Reopening:
         parts = self._parts
         if hosted.dropped or not hosted.health.faults.isdisjoint(LOG_FAULTS):
             return
-        if is_relied_on(hosted.store) and hosted.health.is_worse_than_checkpoint:
+        if _has_checkpoint(hosted.store) and hosted.health.is_worse_than_checkpoint:
             await self._stand_aside(hosted)
             if parts.clock.boottime() < self._reopened_at.pop(hosted.partition_id, -inf) + RELAPSE_S:
                 return
@@ -147,3 +153,9 @@ class Reopening:
         except RowsDamaged as error:
             reopened.damage = error.__cause__ or error
         return Staged(reopened, store)
+
+
+def _has_checkpoint(store: Store) -> bool:
+    """Return whether the store can return to a relied-on checkpoint: its own, or its former generation's."""
+    checkpoints = store.checkpoints
+    return checkpoints is not None and is_relied_on(store) and (checkpoints.is_settled or checkpoints.base_position > 0)

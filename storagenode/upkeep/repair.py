@@ -216,7 +216,13 @@ class Repairs:
             return hosted.health.is_damaged and hosted.health.trusts_own_files and not is_fetched
 
         replacement = Replacement(Cause.REPAIR, partial(self._build_local_store, hosted), is_wanted)
-        return (is_wanted() and await self._replacer.replace(hosted, replacement)) or not hosted.needs_repair
+        try:
+            return (is_wanted() and await self._replacer.replace(hosted, replacement)) or not hosted.needs_repair
+        except OSError as error:
+            if is_out_of_space(error):
+                raise
+            _log.error("partition %d cannot be rebuilt now: %s", hosted.partition_id, error)
+            return False
 
     async def _build_local_store(self, hosted: HostedReplica) -> Staged | None:
         """Build a store from the first local source that works. Only a lack of space is raised."""
@@ -248,11 +254,11 @@ class Repairs:
         return None
 
     def _empty_store(self, hosted: HostedReplica) -> Staged:
-        restoration = self._stores.restore(hosted.partition_id, hosted.replica.replica)
+        generation = self._stores.stage(hosted.partition_id, hosted.replica.replica)
         try:
-            return Staged(restoration, restoration.open_empty())
+            return Staged(generation, generation.open_empty())
         except OSError, StoreError:
-            restoration.discard()
+            generation.discard()
             raise
 
     # --- from another replica ---

@@ -7,9 +7,11 @@ from trizone.cluster.requests.executor import Executor
 from trizone.cluster.runtime.disk import Disk
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.replacing.live_copy import LiveCopies
 from trizone.storagenode.snapshots.snapshots import Snapshots
 from trizone.storagenode.storage.checkpoints.schedule import Schedule
 from trizone.storagenode.upkeep.checkpointing import Checkpointing
+from trizone.storagenode.upkeep.compactor import Compactor
 from trizone.storagenode.upkeep.halts import Halts
 from trizone.storagenode.upkeep.locking import Locking
 from trizone.storagenode.upkeep.region_start import RegionStart
@@ -26,7 +28,7 @@ from trizone.storagenode.upkeep.ttl import TimeToLive
 class NodeUpkeep:
     """The maintenance jobs of one node, which runs each function in `loops` as a task.
 
-    `calls` sends requests to other partitions. `schedule` decides when stores are synced, unless the node is ephemeral.
+    `calls` sends requests to other partitions. `schedule` decides when stores are synced.
     `before_write` precedes the deletes of expired items.
     """
 
@@ -34,6 +36,7 @@ class NodeUpkeep:
         self,
         parts: NodeParts,
         snapshots: Snapshots,
+        copies: LiveCopies,
         calls: Executor,
         disk: Disk,
         schedule: Schedule,
@@ -41,6 +44,7 @@ class NodeUpkeep:
     ) -> None:
         self.repairs = Repairs(parts, snapshots.copier, snapshots.installer)
         self.scrub = Scrub(parts, self.repairs, disk)
+        self.compactor = Compactor(parts, copies, snapshots.keeper.want_base)
         self.settling = TransactionResolver(parts, calls)
         self.region_start = RegionStart(parts)
         self.stale_items = StaleItemGuard(parts, self.region_start)
@@ -55,6 +59,5 @@ class NodeUpkeep:
         self.loops.append(RetryExpiry(parts).run)
         if self.region_start.is_under_way:
             self.loops.append(self.region_start.run)
-        if not parts.settings.ephemeral:
-            checkpointing = Checkpointing(parts, schedule)
-            self.loops += [checkpointing.run_checks, checkpointing.run_syncs]
+        checkpointing = Checkpointing(parts, schedule)
+        self.loops += [checkpointing.run_checks, checkpointing.run_syncs, self.compactor.run]

@@ -1,7 +1,8 @@
 """Power cuts for real LMDB files, on a file system that forgets nothing.
 
 The disk keeps an image of each file at its last sync, and of each folder's names at theirs. A cut gives each sector one
-of the versions since then, and each file one of its lengths, or a shorter one.
+of the versions since then, and each file one of its lengths, or a shorter one. A store's folder is renamed atomically,
+and a cut may undo each rename that is not synced yet, unless a later one that stays depends on it.
 """
 
 import os
@@ -9,7 +10,9 @@ import shutil
 from contextlib import nullcontext
 from copy import deepcopy
 from dataclasses import dataclass, field
+from itertools import product
 from pathlib import Path
+from typing import NamedTuple
 
 from tests.support.simulated.loop_guard import note_disk_wait
 from trizone.cluster.runtime.local_disk import LocalDisk
@@ -61,6 +64,15 @@ class Inode:
         return bytes(image[:size])
 
 
+class Move(NamedTuple):
+    """A folder's rename, which is durable once `synced_by` is synced. `was_durable` is about its former name."""
+
+    source: Path
+    target: Path
+    synced_by: Path
+    was_durable: bool
+
+
 class WatchedFile:
     def __init__(self, file, disk, path):
         self._file, self._disk, self._path, self._inode = file, disk, path, disk.inode(path)
@@ -109,8 +121,10 @@ class PowerCutDisk(LocalDisk):
 
     def __init__(self, stores):
         self._stores = Path(stores)
+        self._next, self._staged = (self._stores.with_suffix(each) for each in (".next", ".staged"))
         self._inodes = {}
         self._durable_names = {}
+        self._moves = []
         self.before = lambda _operation, _path: None
         self.before_growth = lambda _path, _size: None
         self.changed = self.lost = lambda _path: None
@@ -136,31 +150,100 @@ class PowerCutDisk(LocalDisk):
         self.inode(path).is_damaged = True
         self.lost(Path(path))
 
+    @property
+    def has_damage(self):
+        return any(each.is_damaged for each in self._inodes.values())
+
     def is_damaged(self, path):
         return path in self._inodes and self._inodes[path].is_damaged
 
+    def path_of(self, inode):
+        """Return the present name of a file, or None."""
+        return next((path for path, each in self._inodes.items() if each is inode), None)
+
     def durable(self, path):
-        """Return the synced content of a store's file, or None if a power cut could take the file."""
-        inode, folder = self._inodes.get(path), path.parent
-        if inode is None or folder.name not in self._durable_names.get(self._stores, ()):
-            return None
-        return inode.durable if self._durable_names.get(folder, {}).get(path.name) is inode else None
+        """Return the synced content of a store's file, or None if a power cut could take it out of its folder."""
+        inode = self._inodes.get(path)
+        is_named = inode is not None and self._durable_names.get(path.parent, {}).get(path.name) is inode
+        return inode.durable if is_named else None
+
+    def layouts(self, prefix):
+        """Return each way in which a cut may leave the folders with this prefix, except staged ones and new names.
+
+        A layout maps a folder's path after the cut to its present one.
+        """
+        moves = [each for each in self._moves if each.source.name.startswith(prefix)]
+        now = [path for place in (self._stores, self._next, self._staged) for path in place.glob(f"{prefix}*")]
+        layouts = []
+        for undone in product((False, True), repeat=len(moves)):
+            layout = {path: path for path in now}
+            sure = {path for path in now if self._has_durable_name(path)} | {each.target for each in moves}
+            for move, is_undone in zip(reversed(moves), undone, strict=True):
+                if is_undone and move.target in layout and move.source not in layout:
+                    layout[move.source] = layout.pop(move.target)
+                    sure = sure | {move.source} if move.was_durable else sure - {move.source}
+            layout = {at: path for at, path in layout.items() if at in sure and self._is_lasting(at.parent)}
+            if layout not in layouts:
+                layouts.append(layout)
+        return layouts
+
+    def _has_durable_name(self, path):
+        return path.name in self._durable_names.get(path.parent, ())
+
+    def _is_lasting(self, place):
+        return place == self._stores or (place == self._next and self._has_durable_name(place))
+
+    def _folders(self):
+        return sorted([*self._stores.glob("*"), *self._next.glob("*")])
 
     def observe(self):
         """The kernel may write the files back as they are now."""
-        for path in sorted(self._stores.glob("*/*")):
+        for path in sorted(self._stores.parent.glob(f"{self._stores.name}*/*/*")):
             self.inode(path).observe(path)
 
-    def rename(self, source, target, **options):
-        self.before("rename", Path(source))
-        if Path(source).is_dir():
-            self._forget(source)
-        else:
+    def rename(self, source, target):
+        self.before("rename", source := Path(source))
+        target = Path(target)
+        if not source.is_dir():
             self._unlink(target)
-            self._inodes[Path(target)] = self._inodes.pop(Path(source), Inode())
-        super().rename(source, target, **options)
-        self.changed(Path(source))
-        self.changed(Path(target))
+            self._inodes[target] = self._inodes.pop(source, Inode())
+            super().rename(source, target)
+        elif target.parent in (self._stores, self._next, self._staged):
+            was_durable = self._has_durable_name(source) or any(each.target == source for each in self._moves)
+            self._move(source, target)
+            synced_by = source.parent if target.parent == self._staged else target.parent
+            self._moves.append(Move(source, target, synced_by, was_durable))
+        else:
+            self._forget(source)
+            super().rename(source, target)
+        self.changed(source)
+        self.changed(target)
+
+    def _move(self, source, target):
+        source.rename(target)
+        self._durable_names.get(source.parent, {}).pop(source.name, None)
+        self._durable_names[target] = self._durable_names.pop(source, {})
+        for path in [path for path in self._inodes if path.parent == source]:
+            self._inodes[target / path.name] = self._inodes.pop(path)
+
+    def _undo_moves(self, is_undone):
+        """Leave each renamed folder in one place, and take a new `partitions.next` if `is_undone` says so."""
+        while self._moves:
+            source, target, _, was_durable = self._moves.pop()
+            if target.exists() and not source.exists() and source.parent.exists() and is_undone():
+                self._move(target, source)
+                target = source if was_durable else None
+            if target is not None:
+                self._durable_names.setdefault(target.parent, {})[target.name] = None
+        if self._next.exists() and not self._has_durable_name(self._next) and is_undone():
+            self._forget(self._next)
+            shutil.rmtree(self._next)
+
+    def _note_places(self):
+        for place in filter(Path.exists, (self._stores, self._next)):
+            self._note_names(place)
+        if self._next.exists():
+            self._durable_names.setdefault(self._next.parent, {})[self._next.name] = None
 
     def remove(self, path):
         self.before("remove", Path(path))
@@ -177,6 +260,7 @@ class PowerCutDisk(LocalDisk):
         note_disk_wait("sync", path)
         self.before("sync_directory", Path(path))
         self._note_names(Path(path))
+        self._moves = [each for each in self._moves if each.synced_by != Path(path)]
         self.changed(Path(path))
 
     def _note_names(self, folder):
@@ -189,16 +273,19 @@ class PowerCutDisk(LocalDisk):
             del self._inodes[Path(path)]
 
     def _forget(self, folder):
-        self._durable_names.pop(Path(folder), None)
-        self._durable_names.get(self._stores, {}).pop(Path(folder).name, None)
-        self._inodes = {path: inode for path, inode in self._inodes.items() if path.parent != Path(folder)}
+        folder = Path(folder)
+        self._durable_names.get(folder.parent, {}).pop(folder.name, None)
+        self._durable_names = {at: names for at, names in self._durable_names.items() if not at.is_relative_to(folder)}
+        self._inodes = {path: inode for path, inode in self._inodes.items() if not path.is_relative_to(folder)}
+        self._moves = [each for each in self._moves if not each.target.is_relative_to(folder)]
 
     def drop_unsynced(self, *, keeps_names):
         """Decide the next `cut_power`: no unsynced sector survives it, and either all changes of names or none."""
-        for folder in sorted(self._stores.glob("*")):
+        self._undo_moves(lambda: not keeps_names)
+        for folder in self._folders():
             if keeps_names:
                 self._note_names(folder)
-            elif folder.name not in self._durable_names.get(self._stores, ()):
+            elif not self._has_durable_name(folder):
                 self.remove_tree(folder)
                 continue
             for path in list(folder.iterdir()):
@@ -207,14 +294,14 @@ class PowerCutDisk(LocalDisk):
             for name, inode in self._durable_names.get(folder, {}).items():
                 self._inodes[folder / name], inode.later, inode.dropped = inode, [], {}
                 (folder / name).write_bytes(inode.durable)
-        if self._stores.exists():
-            self._note_names(self._stores)
+        self._note_places()
 
     def cut_power(self, random):
         """All stores are closed. Afterwards, everything is durable."""
         self.observe()
-        for folder in sorted(self._stores.glob("*")):
-            if folder.name not in self._durable_names.get(self._stores, ()) and random.random() < 0.3:
+        self._undo_moves(lambda: random.random() < 0.5)
+        for folder in self._folders():
+            if not self._has_durable_name(folder) and random.random() < 0.3:
                 self.remove_tree(folder)
                 continue
             now = {path.name: self.inode(path) for path in folder.iterdir()}
@@ -229,8 +316,7 @@ class PowerCutDisk(LocalDisk):
                     self.note_synced(path)
                     self.inode(path).is_damaged = inode.is_damaged
             self._note_names(folder)
-        if self._stores.exists():
-            self._note_names(self._stores)
+        self._note_places()
         self.changed(self._stores)
 
     def image(self):
@@ -238,14 +324,16 @@ class PowerCutDisk(LocalDisk):
         root = self._stores.parent
         files = {path: path.read_bytes() if path.is_file() else None for path in sorted(root.rglob("*"))}
         parts = files, *deepcopy((self._inodes, self._durable_names))
-        return [{path.relative_to(root): each for path, each in part.items()} for part in parts]
+        moves = [(*(path.relative_to(root) for path in each[:3]), each.was_durable) for each in self._moves]
+        return [{path.relative_to(root): each for path, each in part.items()} for part in parts], moves
 
     def replaced_by(self, image):
         """Wipe this disk, and return a new one in its folder that holds an `image` of any disk."""
         self.wipe()
         disk, root = PowerCutDisk(self._stores), self._stores.parent
         root.mkdir(parents=True)
-        parts = [{root / path: each for path, each in part.items()} for part in deepcopy(image)]
+        parts = [{root / path: each for path, each in part.items()} for part in deepcopy(image[0])]
+        disk._moves = [Move(*(root / path for path in each[:3]), each[3]) for each in image[1]]
         files, disk._inodes, disk._durable_names = parts
         for path, content in files.items():
             if content is None:
@@ -256,5 +344,5 @@ class PowerCutDisk(LocalDisk):
 
     def wipe(self):
         shutil.rmtree(self._stores.parent, ignore_errors=True)
-        self._inodes, self._durable_names = {}, {}
+        self._inodes, self._durable_names, self._moves = {}, {}, []
         self.lost(self._stores)

@@ -12,12 +12,15 @@ KEEPING, STORES = "storagenode/storage/checkpoints/keeping.py", "storagenode/sto
 GUARDED = {
     # A use, as a pattern of its source text, and the files that implement it for `Custody`.
     r"(?!.*custody\.).*\.revoke": {KEEPING},
-    r".*stores(\(.*\))?\.(discard|retire|move_out|roll_back|reopen|forget_checkpoint)": set(),
+    r".*stores(\(.*\))?\.(discard|retire|move_out|roll_back|reopen|adopt|forget_checkpoint)": set(),
     r"remove_record": {KEEPING, STORES},
     r"roll_back|write_metas": {STORES, "storagenode/storage/checkpoints/record.py"},
     r"(?!.*custody\.).*\.(is_relied_on|base_position) =": {KEEPING},
-    # A swap asserts that `Custody` has removed the old file's checkpoint.
-    r".*restoration\.swap": {"storagenode/replicas/replacing/replacer.py", "storagenode/replicas/replacing/start.py"},
+    # These let another generation take over. `Custody` decides which one a start uses.
+    r".*generation\.(swap|choose|keep)": {
+        "storagenode/replicas/replacing/replacer.py",
+        "storagenode/replicas/replacing/start.py",
+    },
     # Besides a checkpoint, these let the log be trimmed: a snapshot, a peer's, and a log replica's leader.
     r".*log\.append_snapshot": {
         "storagenode/snapshots/copier.py",
@@ -48,7 +51,7 @@ def test_no_other_module_destroys_a_durable_state():
 def test_only_the_stores_delete_folders():
     paths = [path for path in python_files(*PACKAGES) if path.startswith("storagenode/")]
     deleting = {path for path in paths if any(use.endswith(("remove_tree", "rmtree")) for use in uses(tree(path)))}
-    assert deleting == {STORES, "storagenode/storage/trash.py"}
+    assert deleting == {STORES, "storagenode/storage/generations.py", "storagenode/storage/trash.py"}
 
 
 @pytest.mark.parametrize(
@@ -61,7 +64,8 @@ def test_only_the_stores_delete_folders():
         "_stores(folder).roll_back(1, 2)",
         "remove_record(disk, folder)",
         "checkpoints.is_relied_on = False",
-        "staged.restoration.swap(store)",
+        "staged.generation.swap(store)",
+        "executor.run(generation.choose)",
         "self._log.append_snapshot(partition, epoch, position)",
     ],
 )

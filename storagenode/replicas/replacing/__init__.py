@@ -1,13 +1,14 @@
 """Replaces a replica's store: builds another, checks that it is still wanted, swaps it in, and resumes.
 
 Invariants:
-- The old store stays until the new one is complete, and nothing runs between the last check and the swap. Only a
-  peer's snapshot waits there for a flush or for space, and no other replacement can overtake it then.
-- If the log relies on the old store's checkpoint, a snapshot must take its place first (`storage/custody.py`).
-- The old store's checkpoint is durably revoked before the swap, in a thread, and no other begins in between.
+- The new store is a generation in a folder of its own. The former one stays on the disk until that has a durable
+  checkpoint and is chosen (`storage/generations.py`).
+- Nothing runs between the last check and the swap, and the swap touches no file. Only a peer's copy waits there, for a
+  flush of the log, and no other replacement can overtake it then.
 - The replica's log continues the new store.
-- Whatever the outcome, the store that is not in use is closed and deleted.
+- Whatever the outcome, the store that is not in use is closed, and deleted once nothing needs it.
 
 Read `causes.py` first, the table of all that differs between the nine causes, and then `replacer.py`. `state.py` says
-what is happening to one store, and `sources.py` where a state comes from. `start.py` executes `start_plan.py`.
+what is happening to one store, and `sources.py` where a state comes from. `live_copy.py` fills a new store from the
+present one. `start.py` executes `start_plan.py`.
 """

@@ -1,8 +1,8 @@
 """Why a replica's store is replaced, and the rules that differ by cause. Pure.
 
 `replacer.py` builds a new store and *swaps* it in, following the `RULES` of its cause. The disk's *reserve* is the free
-space below which clients' growing writes are refused. The *ballast* is a file allocated in advance, which gives up its
-space for writes that must succeed. A split *seals* (closes) a *parent* partition and passes its rows to two *children*.
+space below which clients' growing writes are refused. A split *seals* (closes) a *parent* partition and passes its
+rows to two *children*.
 """
 
 from enum import Enum, auto
@@ -62,31 +62,29 @@ class Resumption(Enum):
 class CauseRules(NamedTuple):
     """The rules of one cause.
 
-    With `locks`, it takes the lock under which a node copies one store at a time. With `ballast`, the swap may use the
-    ballast on a full disk. A `live` build only ends a copy that has followed the replica's writes, so nothing may be
-    awaited between it and the swap. A swap that `destroys` the old store needs another durable state.
+    With `locks`, it takes the lock under which a node copies one store at a time. A `live` build only ends a copy that
+    has followed the replica's writes, so nothing may be awaited between it and the swap, and its first checkpoint
+    chooses it afterwards. Any other new store is chosen before the swap, so that no start returns to a damaged one.
     """
 
     room: Room
     resumption: Resumption
     locks: bool
-    ballast: bool
     live: bool = False
-    destroys: bool = True
 
 
 RULES: Final = {
     # Nothing else runs yet, and the whole start is repeated with the ballast.
-    Cause.START: CauseRules(Room.UNCHECKED, Resumption.REPLAY, locks=False, ballast=False),
+    Cause.START: CauseRules(Room.UNCHECKED, Resumption.REPLAY, locks=False),
     # The lost store may have used the reserve too.
-    Cause.POSTPONED: CauseRules(Room.ALL, Resumption.REPLAY, locks=True, ballast=True),
-    Cause.REPAIR: CauseRules(Room.UNCHECKED, Resumption.REPLAY, locks=True, ballast=True),
-    Cause.REOPENING: CauseRules(Room.UNCHECKED, Resumption.REPLAY, locks=True, ballast=False, destroys=False),
-    Cause.PEER: CauseRules(Room.PART_OF_RESERVE, Resumption.INSTALL, locks=True, ballast=True),
-    Cause.COMPACTION: CauseRules(Room.PART_OF_RESERVE, Resumption.SAME_ROWS, locks=True, ballast=False),
+    Cause.POSTPONED: CauseRules(Room.ALL, Resumption.REPLAY, locks=True),
+    Cause.REPAIR: CauseRules(Room.UNCHECKED, Resumption.REPLAY, locks=True),
+    Cause.REOPENING: CauseRules(Room.UNCHECKED, Resumption.REPLAY, locks=True),
+    Cause.PEER: CauseRules(Room.PART_OF_RESERVE, Resumption.INSTALL, locks=True),
+    Cause.COMPACTION: CauseRules(Room.PART_OF_RESERVE, Resumption.SAME_ROWS, locks=True, live=True),
     # It frees nothing, so it must not cause a refusal of writes.
-    Cause.ENCRYPTION: CauseRules(Room.ABOVE_RESERVE, Resumption.SAME_ROWS, locks=True, ballast=False, live=True),
+    Cause.ENCRYPTION: CauseRules(Room.ABOVE_RESERVE, Resumption.SAME_ROWS, locks=True, live=True),
     # Clients wait from the seal until this swap, and another copy can take minutes.
-    Cause.CHILD: CauseRules(Room.PART_OF_RESERVE, Resumption.REPLAY, locks=False, ballast=False, live=True),
-    Cause.PARENT: CauseRules(Room.UNCHECKED, Resumption.NEW_MACHINE, locks=True, ballast=False, live=True),
+    Cause.CHILD: CauseRules(Room.PART_OF_RESERVE, Resumption.REPLAY, locks=False, live=True),
+    Cause.PARENT: CauseRules(Room.UNCHECKED, Resumption.NEW_MACHINE, locks=True, live=True),
 }

@@ -15,7 +15,7 @@ from trizone.storagenode.replicas.replacing.start_plan import OnDisk, StartPlan,
 from trizone.storagenode.storage.custody import Custody
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotFolder
 from trizone.storagenode.storage.snapshot_recovery import reject_snapshot
-from trizone.storagenode.storage.store import Restoration, Store, StoreBroken, StoreError, Stores
+from trizone.storagenode.storage.store import Generation, Store, StoreBroken, StoreError, Stores
 
 _log = logging.getLogger(__name__)
 
@@ -51,8 +51,7 @@ class StoreStarter:
                 )
             for snapshot in plan.removed:
                 self._folder.remove(snapshot)
-            has_checkpoint = store.checkpoints is not None and store.checkpoints.is_pinning  # an empty store may too
-            if plan.discards_store or (plan.cause is Cause.START and has_checkpoint):
+            if plan.discards_store:
                 store.close()
                 self._custody.discard_outdated(ids)
                 store = self.open(*ids)
@@ -80,22 +79,22 @@ class StoreStarter:
         """
         self._budget_bytes -= snapshot.manifest.store_bytes
         try:
-            restoration = self._stores.restore(snapshot.partition, snapshot.replica)
+            generation = self._stores.stage(snapshot.partition, snapshot.replica)
             try:
-                if not self._unpack(snapshot, restoration):
+                if not self._unpack(snapshot, generation):
                     return False
-                restoration.swap(store)
+                generation.swap(store)
             finally:
-                restoration.discard()
+                generation.discard()
         except (StoreError, OSError) as error:
             reject_snapshot(self._folder, snapshot, error)
         return True
 
-    def _unpack(self, snapshot: Snapshot, restoration: Restoration) -> bool:
+    def _unpack(self, snapshot: Snapshot, generation: Generation) -> bool:
         try:
             for chunk in self._folder.chunks(snapshot):
-                restoration.decode(chunk)()  # `decode` returns the function that writes the chunk
-            restoration.open()
+                generation.decode(chunk)()  # `decode` returns the function that writes the chunk
+            generation.open()
         except StoreError, OSError:
             raise
         except Exception:

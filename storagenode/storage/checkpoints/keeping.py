@@ -8,6 +8,7 @@ A checkpoint is taken in this order: begin a read transaction, the *pin*, which 
 this state and of all later ones; sync the file; durably record the state's meta page; end the previous pin.
 
 A checkpoint is *relied on* if the log may be trimmed behind it. It then only advances, and nothing here gives it up.
+The first one of a new generation ends with the renames that make it the replica's own (`storage/generations.py`).
 """
 
 import errno
@@ -18,7 +19,7 @@ from functools import partial
 from typing import Protocol
 
 from trizone.cluster.lmdb.free_list import freed_pages
-from trizone.cluster.lmdb.meta import DATA_FILE, PageFault, decode_meta, read_meta
+from trizone.cluster.lmdb.meta import PageFault, decode_meta, read_meta
 from trizone.cluster.runtime.disk import Disk, File
 from trizone.storagenode.core.store_errors import StoreBroken, StoreFull, is_out_of_space
 from trizone.storagenode.storage.checkpoints.record import (
@@ -29,6 +30,8 @@ from trizone.storagenode.storage.checkpoints.record import (
     remove_record,
     write_record,
 )
+from trizone.storagenode.storage.store_folder import StoreFolder
+from trizone.storagenode.storage.write_batch import EMPTY, Applied
 
 
 class PinnedState(Protocol):
@@ -49,7 +52,9 @@ class Checkpoints:
     They raise StoreFull for a lack of space or descriptors, which harms nothing, and StoreBroken otherwise.
     """
 
-    def __init__(self, disk: Disk, folder: str, page_bytes: int, newest: int, pin: Callable[[], PinnedState]) -> None:
+    def __init__(
+        self, disk: Disk, folder: StoreFolder, page_bytes: int, newest: int, pin: Callable[[], PinnedState]
+    ) -> None:
         """`pin` begins a read transaction on the newest state."""
         self.newest = newest
         """The id of the last transaction. The environment keeps it current."""
@@ -59,7 +64,12 @@ class Checkpoints:
         self.is_relied_on = False
         """Whether it must never be revoked. Only `Custody` changes that."""
         self.base_position = 0
-        """The log position of the durable checkpoint, if its record says that it is relied on; else 0."""
+        """The log position of the relied-on checkpoint to which a start would return, or 0.
+
+        That is the former generation's until this one is chosen.
+        """
+        self.is_settled = True
+        """False while a former generation is still in the replica's folder."""
         self.is_wanted = False
         """Set if the log waits for a newer checkpoint, until one begins."""
         self.has_loaded = False
@@ -68,11 +78,14 @@ class Checkpoints:
         """Set by the environment while it puts off growing its memory map, which ends the pin and so needs a sync."""
         self._disk, self._folder, self._page_bytes = disk, folder, page_bytes
         self._begin_pin = pin
+        self._settle: Callable[[Applied], None] | None = None
+        self._applied = EMPTY  # by the last checkpoint that has begun
         # Protects every record that the disk may hold, so it is never newer than one. None if the disk can hold none.
         self._pin: PinnedState | None = None
         self._next: PinnedState | None = None  # of the checkpoint that is being taken
         self._has_lost_pin = False  # the disk may hold a record that no pin protects, so nothing may be written
         self._lock = threading.RLock()  # for both pins and the record; a long sync runs without it
+        self._naming = threading.RLock()  # keeps a second sync of the names from overlapping a rename
         self._freed: dict[int, int] = {}  # by pinned transaction: the pages that were freed since
         self._counted_to = 0  # the last transaction that `_freed` includes
         self._synced_bytes = 0  # the file's size at its last sync
@@ -93,12 +106,22 @@ class Checkpoints:
     @property
     def is_unsaved(self) -> bool:
         """Whether another checkpoint would save more, or let the log rely on it."""
-        return not self.is_current or (self.is_relied_on and not self.base_position)
+        return not self.is_current or self.lacks_base
+
+    @property
+    def lacks_base(self) -> bool:
+        """Whether the log is to rely on a checkpoint of this generation, and cannot yet."""
+        return self.is_relied_on and not (self.base_position and self.is_settled)
 
     @property
     def pins_old_state(self) -> bool:
         """Whether a revocation would free pages, and is needed before the map can grow."""
         return self.is_pinning and not self.is_current
+
+    @property
+    def has_failed(self) -> bool:
+        """Whether a sync has failed, so that no later checkpoint of this file can succeed."""
+        return self._failure is not None
 
     @property
     def may_begin(self) -> bool:
@@ -120,7 +143,7 @@ class Checkpoints:
         The checkpoint is relied on if the record or the caller says so.
         """
         with _errors():
-            if (found := read_record(self._disk, self._folder)) is None and not is_relied_on:
+            if (found := read_record(self._disk, self._folder.path)) is None and not is_relied_on:
                 return
         self._pin = self._begin_pin()
         if not self.newest:  # the record's file was deleted, and this one is new
@@ -133,23 +156,33 @@ class Checkpoints:
         with _errors():
             # That process may have been killed before it synced the record, and None only syncs it. A store that is
             # relied on also outlives a failed sync, after which only a new write reaches the disk.
-            write_record(self._disk, self._folder, record if self.is_relied_on else None)
+            write_record(self._disk, self._folder.path, record if self.is_relied_on else None)
         self.recorded = self._pin.id()
 
     def opened_at(self, position: int) -> None:
         """Note the log position of the state that `resume` has found."""
         self.base_position = position if self.is_relied_on else 0
 
-    def begin(self, position: int = 0) -> Callable[[], None]:
-        """Start a checkpoint of the newest state, which has applied at least the log up to `position`.
+    def succeed(self, settle: Callable[[Applied], None], former: Checkpoints | None = None) -> None:
+        """Rely on a new generation's next checkpoint, which counts only once `settle` has returned for it.
+
+        Until then the base is that of the `former` generation, unless this one has been chosen already.
+        """
+        self.is_relied_on, self.is_wanted, self.is_settled, self._settle = True, True, False, settle
+        if former is not None and not self.recorded:
+            self.base_position = former.base_position
+
+    def begin(self, applied: Applied = EMPTY) -> Callable[[], None]:
+        """Start a checkpoint of the newest state, which has `applied` at least so much of the log.
 
         Returns the rest of the work, which blocks, for any thread.
         """
         with self._lock:
             self._cancel_next()
-            self.is_wanted = False
+            self.is_wanted, self._applied = False, applied
             if not self.is_relied_on:
-                position = self.base_position = 0
+                self.base_position = 0
+            position = applied.position if self.is_relied_on else 0
             self.pinned_bytes()  # updates the count, so that pages freed earlier are not charged to the new pin
             self._next = pin = self._begin_pin()
             try:
@@ -175,11 +208,13 @@ class Checkpoints:
             try:
                 with self._remembering_failure():
                     is_retry, self._write_has_failed = self._write_has_failed, True
-                    write_record(self._disk, self._folder, record)
+                    write_record(self._disk, self._folder.path, record)
                     if is_retry:  # the last attempt may have created the file, and not synced its name
-                        self._disk.sync_directory(self._folder)
-                    self._write_has_failed = False
-                self._pin, self.recorded, self.base_position = pin, pin.id(), base_position
+                        self._disk.sync_directory(self._folder.path)
+                    self._write_has_failed, self._pin = False, pin
+                    if self._settle is not None:
+                        self._settle(self._applied)
+                self.recorded, self.base_position, self.is_settled, self._settle = pin.id(), base_position, True, None
                 self.taken += 1
             finally:
                 if previous is not pin:
@@ -200,7 +235,7 @@ class Checkpoints:
     @contextmanager
     def _sending(self) -> Iterator[File]:
         """Open the file for a sync. Through its own descriptor, py-lmdb would hold up resizes and the closing."""
-        with _errors(), closing(self._disk.open(f"{self._folder}/{DATA_FILE}")) as data:
+        with _errors(), closing(self._folder.open_data(self._disk.open)) as data:
             try:
                 yield data
             except OSError as error:  # even for lack of space: the kernel may have dropped the pages, and says so once
@@ -215,11 +250,12 @@ class Checkpoints:
         """Make the names of the synced file and its folder durable, from any thread. Fails if any sync has failed."""
         if self._failure is not None:
             raise self._failure
-        if not self._names_are_durable:
-            with self._remembering_failure():
-                self._disk.sync_directory(self._folder)
-                self._disk.sync_directory(self._folder.rpartition("/")[0])
-            self._names_are_durable = True
+        with self._naming:
+            if not self._names_are_durable:
+                with self._remembering_failure():
+                    self._disk.sync_directory(self._folder.path)
+                    self._disk.sync_directory(self._folder.path.rpartition("/")[0])
+                self._names_are_durable = True
 
     def revoke(self) -> None:
         """Give up the checkpoint, so that its pages can be reused. For any thread. After an error they stay pinned."""
@@ -230,7 +266,7 @@ class Checkpoints:
             if self._pin is not None or self._has_lost_pin:
                 self.recorded = self.base_position = 0
                 with self._remembering_failure():
-                    remove_record(self._disk, self._folder)
+                    remove_record(self._disk, self._folder.path)
                 self._has_lost_pin = False
                 self._release()
 
@@ -281,7 +317,7 @@ class Checkpoints:
     def _count_freed(self, pinned: list[int]) -> None:
         freed = 0
         if pinned and (after := max(self._counted_to, min(pinned))) < self.newest:
-            with _errors(), closing(self._disk.open(f"{self._folder}/{DATA_FILE}")) as data:
+            with _errors(), closing(self._folder.open_data(self._disk.open)) as data:
                 freed = freed_pages(data.read_at, decode_meta(read_meta(data, self._page_bytes, self.newest)), after)
         self._counted_to = self.newest
         self._freed = {each: self._freed.get(each, 0) + freed for each in pinned}
@@ -289,20 +325,20 @@ class Checkpoints:
     def close(self) -> None:
         """End the pins. The record stays valid, since nothing is written any more."""
         with self._lock:
-            self._begin_pin = _refuse_pin  # or it and the environment would keep each other in memory
+            self._begin_pin, self._settle = _refuse_pin, None  # or cycles would keep the environment in memory
             self._cancel_next()
             self._release()
 
     def _take_now(self) -> None:
         try:
-            self.begin()()
+            self.begin(self._applied)()
         except StoreFull:
             if self.is_relied_on:
                 raise
             self.revoke()
 
     def _describe(self, pin: PinnedState) -> bytes:
-        with _errors(), closing(self._disk.open(f"{self._folder}/{DATA_FILE}")) as data:
+        with _errors(), closing(self._folder.open_data(self._disk.open)) as data:
             return describe(data, read_meta(data, self._page_bytes, pin.id()), is_relied_on=self.is_relied_on)
 
     def _cancel_next(self) -> None:

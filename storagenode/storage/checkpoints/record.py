@@ -73,6 +73,12 @@ def write_record(disk: Disk, folder: str, record: bytes | None) -> None:
         disk.sync_directory(folder)
 
 
+def reserve_record(disk: Disk, folder: str) -> None:
+    """Give a staged store's first record its space. Nothing reads the file before that record is written."""
+    with closing(disk.open(f"{folder}/{RECORD_FILE}", create=True)) as file:
+        file.write_at(0, bytes(1))
+
+
 def remove_record(disk: Disk, folder: str) -> None:
     """Remove the record. It is durably emptied first, so a process that finds none knows that none can come back."""
     if disk.exists(path := f"{folder}/{RECORD_FILE}"):

@@ -6,7 +6,8 @@ a sync; *revoking* it releases them and leaves the store without one. `upkeep/ch
 
 A checkpoint costs disk while the store is written, because no page is reused, and all of them reach the disk. A small
 store that is written quickly therefore does without: it is rebuilt in less time than checkpoints would take. A
-checkpoint that the log *relies on* is never revoked. Its store's writes wait for the next one instead.
+checkpoint that the log *relies on* is never revoked. Its store's writes wait for the next one instead
+(`replicas/pins.py`).
 """
 
 from dataclasses import dataclass
@@ -26,8 +27,6 @@ class CheckpointStep(Enum):
 
     TAKE = "take"
     REVOKE = "revoke"
-    HOLD = "hold"
-    """Take one, and apply no entries until then."""
 
 
 class Unsaved(NamedTuple):
@@ -70,10 +69,14 @@ class Schedule:
         small = min(max(live_bytes, self.budget_bytes_min), self.budget_bytes_usual)
         return min(max(live_bytes // PINNED_SHARE, small), self.budget_bytes_max)
 
+    def limit_bytes(self, live_bytes: int) -> int:
+        """Return how much a store of this size may pin while its next checkpoint is not durable yet."""
+        return max(live_bytes // 2, SLOW_DISK_BYTES)
+
     def decide(self, store: Unsaved, *, short_of_space: bool) -> CheckpointStep | None:
         """Return the step that is due, or None. The first rule that applies wins."""
-        if store.pinned_bytes > max(store.live_bytes // 2, SLOW_DISK_BYTES):
-            return CheckpointStep.HOLD if store.is_relied_on else CheckpointStep.REVOKE
+        if store.pinned_bytes > self.limit_bytes(store.live_bytes):
+            return CheckpointStep.TAKE if store.is_relied_on else CheckpointStep.REVOKE
         if store.is_relied_on:
             budget_bytes = self.budget_bytes_min if short_of_space else self.budget_bytes(store.live_bytes)
             is_old = store.idle_s >= self.idle_s or store.age_s >= self.age_max_s

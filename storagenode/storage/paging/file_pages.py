@@ -7,6 +7,7 @@ from trizone.cluster.lmdb.meta import META_PAGES, FileState, decode_meta
 from trizone.cluster.system.page_cache import CachedFile
 from trizone.storagenode.storage.paging.lookups import EXTENT_PAGES_MAX, EvictablePages, Extent, RowLookup
 from trizone.storagenode.storage.paging.tree import TreeSearch
+from trizone.storagenode.storage.store_folder import StoreFolder
 
 
 class FilePages(EvictablePages):
@@ -15,12 +16,14 @@ class FilePages(EvictablePages):
     Without a `file_class`, the system does not show the file's pages, and none is ever missing.
     """
 
-    def __init__(self, path: str, page_bytes: int, transaction: int, file_class: type[CachedFile] | None) -> None:
+    def __init__(
+        self, folder: StoreFolder, page_bytes: int, transaction: int, file_class: type[CachedFile] | None
+    ) -> None:
         super().__init__()
         self._file_class = file_class
         self.transaction = transaction
         """The id of the store's last transaction."""
-        self._path = path
+        self._folder = folder
         self._page_bytes = page_bytes
         self._file: CachedFile | None = None
         self._state: tuple[int, FileState] | None = None  # with its transaction
@@ -28,7 +31,7 @@ class FilePages(EvictablePages):
 
     def suspect(self) -> None:
         """Have the next few lookups checked, if the system can tell."""
-        if self._file_class and self._path:
+        if self._file_class:
             super().suspect()
             self._state = None  # the meta pages and branches may have been evicted since
 
@@ -43,9 +46,9 @@ class FilePages(EvictablePages):
         return pages, left
 
     def _opened(self) -> CachedFile:
-        if self._file_class is None:
+        if (file_class := self._file_class) is None:
             raise OSError("the system does not show the file's pages")
-        return self._file or self._file_class(self._path, self._page_bytes)
+        return self._file or self._folder.open_data(lambda path: file_class(path, self._page_bytes))
 
     def _search(self, lookups: Sequence[RowLookup]) -> tuple[set[int], list[RowLookup]]:
         file = self._file = self._opened()
@@ -73,11 +76,7 @@ class FilePages(EvictablePages):
         self._file = None
         self._branches.clear()
 
-    def renamed(self, path: str) -> None:
-        """Record the file's new path."""
-        self._path = path
-
     def close(self) -> None:
         """Give up the file. A read that is running keeps it open until it ends."""
-        self._path = ""
+        self._file_class = None
         self.rest()

@@ -221,7 +221,7 @@ input("ready\\n")
 print(old.get(b"key"))
 segment.write_at(0, os.urandom(8 << 20))
 segment.sync()
-for make in (lambda: stores.open(2, 2), lambda: stores.restore(1, 1).open_empty()):
+for make in (lambda: stores.open(2, 2), lambda: stores.stage(1, 1).open_empty()):
     try:
         make()
     except Exception as error:

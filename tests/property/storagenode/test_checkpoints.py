@@ -84,6 +84,7 @@ class Machine:
 
     def revoke(self):
         self.promised = None
+        self.store.checkpoints.is_relied_on = False
         self.store.checkpoints.revoke()
 
     def resize(self):
@@ -91,13 +92,16 @@ class Machine:
         environment._resize(environment.map_bytes + (1 << 20))
 
     def compact(self):
+        """The new generation serves at once, and its first checkpoint chooses it."""
+        self.unfinished.clear()
         with closing(self.store.copy()) as copy, ExitStack() as stack:
-            restoration = self.stores.restore(*IDS)
-            stack.callback(restoration.discard)
-            restoration.decode(copy.read(1 << 30))()
-            restoration.open()
-            self.revoke()
-            restoration.swap(self.store)
+            generation = self.stores.stage(*IDS)
+            stack.callback(generation.discard)
+            generation.decode(copy.read(1 << 30))()
+            generation.open()
+            generation.swap(self.store)
+        self.take()
+        self.stores.delete_unused()
 
     def fill_disk(self):
         def refuse(operation, _path):
@@ -110,6 +114,8 @@ class Machine:
     def kill(self):
         self.store.close()
         self.unfinished.clear()
+        self.stores.clear_staged()
+        self.stores.adopt(lambda _: True)
         position, self.store = self.store.applied().position, self.stores.open(*IDS)
         assert self.store.applied().position >= position
 
@@ -117,6 +123,8 @@ class Machine:
         self.store.close()
         self.unfinished.clear()
         self.disk.cut_power(self.random)
+        self.stores.clear_staged()
+        self.stores.adopt(lambda _: True)
         if self.stores.roll_back(*IDS):
             assert self.stores.structural_damage(*IDS) == ""
             self.rolled_back += 1
@@ -130,9 +138,9 @@ class Machine:
     def die_in(self, step, calls):
         """The process dies after so many of the step's calls to the disk. Returns whether the step had more."""
 
-        def count(_operation, path):
+        def count(_operation, _path):
             nonlocal calls
-            if not path.name.startswith("restored") and (calls := calls - 1) < 0:
+            if (calls := calls - 1) < 0:
                 self.disk.observe()
                 raise Killed
 
@@ -215,9 +223,9 @@ def test_a_transaction_that_spills_pages_leaves_the_checkpoint_alone(tmp_path):
 
 
 def _ended_early(begin):
-    def begun(self, position=0):
+    def begun(self, *applied):
         self._release()
-        return begin(self, position)
+        return begin(self, *applied)
 
     return begun
 

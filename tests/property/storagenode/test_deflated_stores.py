@@ -44,12 +44,13 @@ def batch_of(position, changed, has_blocks):
 
 
 def compact(stores, store):
-    restoration = stores.restore(1, 1)
+    generation = stores.stage(1, 1)
     with closing(store.copy(packed=True)) as copy:
-        restoration.decode(copy.read(1 << 24))()
-    restoration.open()
-    restoration.swap(store)
-    restoration.discard()
+        generation.decode(copy.read(1 << 24))()
+    generation.open()
+    generation.swap(store)
+    generation.discard()
+    store.checkpoints.begin(store.applied())()
 
 
 def check_reads(store, rows):

@@ -57,7 +57,8 @@ def test_the_pinned_state_arrives_although_the_store_is_written_and_other_pins_e
                 pieces.append(file.piece(piece))
                 churn(store, random, piece % 4 == 0)
             assert file.piece(file.pieces // 2) == pieces[file.pieces // 2]
-            (copy := tmp_path / f"{number}.mdb").write_bytes(received(file.size, pieces))
+            (copy := tmp_path / str(number)).mkdir()
+            (copy / "data.mdb").write_bytes(received(file.size, pieces))
             with closing(LmdbStore(str(copy), 1, 1, copied=True)) as arrived:
                 assert list(arrived.rows(*ALL)) == rows
                 churn(arrived, random, 3)
@@ -87,7 +88,8 @@ def test_a_value_that_looks_like_a_page_with_a_gap_arrives_whole(tmp_path):
     with closing(LmdbStore(str(tmp_path), 1, 1)) as store:
         write(store, {b"%d" % shift: b"." * shift + (header + b"value..!") * 10_000 for shift in range(32)})
         file, rows = store.pin(), list(store.rows(*ALL))
-        (tmp_path / "copy").write_bytes(received(file.size, pieces_of(file)))
+        (tmp_path / "copy").mkdir()
+        (tmp_path / "copy/data.mdb").write_bytes(received(file.size, pieces_of(file)))
     with closing(LmdbStore(str(tmp_path / "copy"), 1, 1, copied=True)) as arrived:
         assert list(arrived.rows(*ALL)) == rows
 

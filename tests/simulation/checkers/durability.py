@@ -2,7 +2,8 @@
 
 A replica needs a *base*: a durable state after which its durable log has every entry. That is the empty state, a
 snapshot, or a checkpoint whose record says that it is relied on. A split's child may also use its parent's base while
-that has the child's rows.
+that has the child's rows. A checkpoint counts only in the generation that a start would use, wherever a cut leaves
+the folders that were renamed.
 
 A replica *owes* a base from the moment that it has one, so one that awaits its first copy owes none. Damage that a test
 has injected cancels the debt, until the damaged file is gone and the replica has a base again. A node that a recovery
@@ -32,6 +33,7 @@ from trizone.storagenode.replicas.orders import is_log_only
 from trizone.storagenode.state.lineage import decode_seal, is_seal
 from trizone.storagenode.storage.catalog_copy import FILE_NAME, load_catalog
 
+NAME_LENGTH = 33
 SETTING_ASIDE = "data/set-aside-unfinished/"
 
 
@@ -42,17 +44,21 @@ class _Replica:
     partition: int
     log: LocalReplica
     name: str
-    data: Path
-    record: Path
     parent: _Replica | None = None
     owes: bool = False
     judged: tuple[int, int] = (0, 0)
     """The log's first position and recorded snapshot at the last judgement."""
     checkpoints: list[DurableCheckpoint] = field(default_factory=list)
-    """Those that the last judgement has needed: two while the record is being overwritten."""
+    """Those that the last judgement has needed: two while the record is overwritten or its folder renamed."""
 
     def continues(self, position: int) -> bool:
         return self.log.positions.first - 1 <= position <= self.log.positions.last
+
+    def would_adopt(self, chosen: Path) -> bool:
+        """Return whether the log has the entry that a chosen generation's name gives, or begins just after it."""
+        position, epoch = (int(each, 16) for each in chosen.name.split("-")[2:4])
+        epochs = [each for each, start in self.log.positions.epochs if start <= position]
+        return position == self.log.positions.first - 1 or (self.continues(position) and epochs[-1:] == [epoch])
 
 
 class Durability:
@@ -120,9 +126,10 @@ class Durability:
         return replica is not None and replica.log is log and replica.judged == _bounds(log)
 
     def _store_changed(self, path: Path, *, is_lost: bool = False) -> None:
-        names = (path.name, path.parent.name)
+        names = {path.name[:NAME_LENGTH], path.parent.name[:NAME_LENGTH]}
+        is_of_all = path in (self._stores, self._stores.with_suffix(".next"), self._stores.parent)
         for replica in self._replicas.values():
-            if path == self._stores or replica.name in names or (replica.parent and replica.parent.name in names):
+            if is_of_all or replica.name in names or (replica.parent and replica.parent.name in names):
                 replica.owes &= not is_lost
                 if not is_lost:
                     self._judge(replica)
@@ -131,8 +138,7 @@ class Durability:
         known, self._replicas = self._replicas, {}
         for partition, log in self._log.replicas.items():
             if (replica := known.get(partition)) is None or replica.log is not log:
-                folder = self._stores / f"{partition:016x}-{log.replica:016x}"
-                replica = _Replica(partition, log, folder.name, folder / "data.mdb", folder / "checkpoint")
+                replica = _Replica(partition, log, f"{partition:016x}-{log.replica:016x}")
                 replica.parent = next((each for each in self._replicas.values() if self._bore(each, replica)), None)
             self._replicas[partition] = replica
 
@@ -206,7 +212,11 @@ class Durability:
         has_damaged_snapshot = any(name.startswith(replica.name) for name in self._damaged_snapshots)
         # No trimming goes beyond the recorded position, so these entries were in a frame that was damaged.
         has_lost_frames = replica.log.positions.first - 1 > replica.log.snapshot_position and self._log.is_damaged
-        return has_damaged_snapshot or has_lost_frames or self._store_disk.is_damaged(replica.data)
+        disk = self._store_disk
+        has_damaged_store = disk.has_damage and any(
+            each and disk.is_damaged(each / "data.mdb") for each in self._generations(replica)
+        )
+        return has_damaged_snapshot or has_lost_frames or has_damaged_store
 
     def _snapshots_of(self, replica: _Replica) -> Iterator[DurableSnapshot]:
         """Yield the snapshots that are bases. A start deletes a download that the log does not record."""
@@ -216,15 +226,27 @@ class Durability:
             if name.startswith(replica.name) and is_installed and replica.continues(each.position):
                 yield each
 
+    def _generations(self, replica: _Replica) -> list[Path | None]:
+        """Return the present folder of each generation that a start may use after a cut. None: it may find none."""
+        found = []
+        for layout in self._store_disk.layouts(replica.name):
+            chosen = [each for each in layout if each.parent != self._stores and replica.would_adopt(each)]
+            used = max(chosen, key=lambda each: each.name.rpartition("-")[2], default=self._stores / replica.name)
+            found.append(layout.get(used))
+        return list(dict.fromkeys(found))
+
     def _read_checkpoints(self, replica: _Replica) -> list[DurableCheckpoint]:
         """Return the checkpoints of the synced and the present record, since a cut may leave either."""
-        disk = self._store_disk
-        if not (synced := disk.durable(replica.record)) or not (present := replica.record.read_bytes()):
-            raise NoBaseError("it has no durable checkpoint")
-        is_in_place = disk.durable(replica.data) is not None
-        known = {each.record: each for each in replica.checkpoints if is_in_place and self._is_in_place(each)}
-        records = dict.fromkeys((synced, present))
-        found = [known.get(each) or DurableCheckpoint.read(disk, replica.data, each) for each in records]
+        disk, found = self._store_disk, []
+        for folder in self._generations(replica):
+            synced = folder and disk.durable(folder / "checkpoint")
+            if not (folder and synced and (present := (folder / "checkpoint").read_bytes())):
+                raise NoBaseError("it has no durable checkpoint")
+            is_durable = disk.durable(data := folder / "data.mdb") is not None
+            in_place = [each for each in replica.checkpoints if is_durable and self._is_in_place(each)]
+            records = dict.fromkeys((synced, present))
+            known = {each.record: each for each in in_place if each.path == data}
+            found += [known.get(each) or DurableCheckpoint.read(disk, data, each) for each in records]
         for each in found:
             if not each.is_relied_on:
                 raise NoBaseError("its checkpoint is optional, so a crash loop would discard it")
@@ -243,7 +265,10 @@ class Durability:
                     self._fail(replica, error)
 
     def _is_in_place(self, checkpoint: DurableCheckpoint) -> bool:
-        return checkpoint.path.exists() and self._store_disk.inode(checkpoint.path) is checkpoint.inode
+        """Return whether the checkpoint's file still exists, and follow its renames."""
+        if (path := self._store_disk.path_of(checkpoint.inode)) is not None:
+            checkpoint.path = path
+        return path is not None and path.exists()
 
     def _fail(self, replica: _Replica, error: NoBaseError) -> None:
         owed, replica.owes = replica.owes, False

@@ -3,18 +3,20 @@
 import asyncio
 from functools import wraps
 from math import inf
-from unittest.mock import Mock, patch
+from unittest.mock import patch
 
 import pytest
 
 from tests.simulation.cold.pages import Coldness, cold_pages
 from tests.simulation.cold.scenario import run_cold
+from tests.simulation.harness.compactions import compact
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from tests.support.waiting import until
 from trizone.cluster.requests.executor import REQUEST_TIMEOUT_MAX_S
 from trizone.storagenode.impairment.judge import HUNG_AFTER_S
 from trizone.storagenode.impairment.shortage import WINDOW_S
 from trizone.storagenode.replicas import cold_commits
+from trizone.storagenode.replicas.replacing.live_copy import LiveCopy
 from trizone.storagenode.storage.paging.lookups import CHECKS_AFTER_MISS
 from trizone.storagenode.upkeep import ttl
 from trizone.toolkit.client.sickness_status import describe_impairments, shortages
@@ -185,7 +187,7 @@ async def test_expiry_waits_for_the_pages_of_its_last_deletes(world, coldness, l
 
 async def compact_beside_writes(world, leader, is_over):
     """Start a compaction of the leader's store, write until `is_over(compaction)`, and return whether that came."""
-    compaction = leader.process.start(leader.node.snapshots.copier.take(replica(leader), lambda _: True))
+    compaction = compact(leader, replica(leader))
     writing = asyncio.ensure_future(world.write(100, at_once=2))
     flush = replica(leader).applying.flush  # as reads would, so that the store gets ahead of its copy
     await until(lambda: flush() or is_over(compaction) or writing.done(), 60, step=0.01)
@@ -194,28 +196,27 @@ async def compact_beside_writes(world, leader, is_over):
 
 
 @cold_story
-async def test_a_compaction_catches_up_with_steady_writes(world, coldness, leader):  # noqa: ARG001
-    copier = leader.node.snapshots.copier
-    with slow_replays(copier, 0.1):
+async def test_a_compaction_ends_beside_steady_writes(world, coldness, leader):  # noqa: ARG001
+    with slow_steps(0.1):
         assert await compact_beside_writes(world, leader, lambda compaction: compaction.done())
-    assert copier.compacted == 1
+    assert leader.node.upkeep.compactor.compacted == 1
     await world.check_items()
 
 
 @cold_story
 async def test_a_compaction_that_hangs_stops_no_write(world, coldness, leader):  # noqa: ARG001
-    with slow_replays(leader.node.snapshots.copier, 100) as reader:
-        assert await compact_beside_writes(world, leader, lambda _: reader.read.called)
+    with slow_steps(100) as advance:
+        assert await compact_beside_writes(world, leader, lambda _: advance.called)
         for _ in range(2):
             assert await asyncio.wait_for(world.put(40), 1)
 
 
-def slow_replays(copier, seconds):
-    async def read(*arguments, read=copier._reader.read):
+def slow_steps(seconds):
+    async def advance(copy, advance=LiveCopy.advance):
         await asyncio.sleep(seconds)
-        return await read(*arguments)
+        await advance(copy)
 
-    return patch.object(copier, "_reader", Mock(read=Mock(side_effect=read)))
+    return patch.object(LiveCopy, "advance", autospec=True, side_effect=advance)
 
 
 @pytest.mark.slow

@@ -8,10 +8,11 @@ from functools import partial
 from pathlib import Path
 from unittest.mock import patch
 
-from tests.simulation.checkers.plain_data import claims_encryption
+from tests.simulation.checkers.plain_data import claims_encryption, plain_copies
 from tests.simulation.custody.driver import KEYS, Scene, Story
 from tests.simulation.faults.splits import order_split
 from tests.simulation.harness.cluster import CLUSTER_ID
+from tests.simulation.harness.compactions import compact, has_one_generation, prepare_compaction
 from tests.simulation.harness.snapshot_cluster import TABLE
 from tests.simulation.harness.stores import first_item_keys, note_damage
 from tests.simulation.unforeseen.planted import always, planted
@@ -24,6 +25,7 @@ from trizone.storagenode.core.store_errors import StoreFull
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.state.applying import WriteBatchBuilder
 from trizone.storagenode.storage import stop_files
+from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.lmdb_environment import Environment
 from trizone.storagenode.upkeep.unsafe_recovery import StoppedNode
 
@@ -231,11 +233,76 @@ async def _delete_most(scene: Scene) -> None:
     await scene.world.client.call("BatchWriteItem", {"RequestItems": {TABLE: deletes}})
 
 
-async def compaction(scene: Scene) -> None:
-    scene.faults.enter_context(patch("trizone.storagenode.snapshots.copier.COMPACT_BYTES", 8 << 10))
-    await _delete_most(scene)
-    await scene.wait_for_all(lambda each: each.node.snapshots.copier.compacted)
+async def _goes_on_in_new_generations(scene: Scene) -> None:
+    """Wait until the former generations are gone, and the logs no longer lead from them to the new ones."""
+    scene.writes = True
+    await scene.wait_for_all(has_one_generation)
+    await scene.trim()
     await scene.wait_for_all(scene.has_one_copy)
+
+
+async def compaction(scene: Scene) -> None:
+    """The stores are written between the copy and the swap, and before and after the choice."""
+
+    async def compact_beside_writes(member) -> None:
+        finish = await prepare_compaction(member, scene.replica(member))
+        await _write_ahead(scene, 2)
+        assert await finish()
+
+    await scene.on_each(compact_beside_writes)
+    await _goes_on_in_new_generations(scene)
+
+
+async def second_compaction(scene: Scene) -> None:
+    """A generation is replaced before it was chosen."""
+
+    async def compact_twice(member) -> None:
+        hosted = scene.replica(member)
+        assert await compact(member, hosted)
+        with hosted.store.checkpoints.suspended():
+            await _write_ahead(scene, 2)
+            assert not hosted.store.checkpoints.is_settled
+            assert await compact(member, hosted)
+
+    await scene.on_each(compact_twice)
+    await _goes_on_in_new_generations(scene)
+
+
+def failed_choice(operation: str, place: str, code: int = errno.EIO):
+    """One call fails on all nodes, on the way from a compaction's swap into the replica's own folder."""
+
+    async def event(scene: Scene) -> None:
+        async def fail(member) -> None:
+            failed = asyncio.Event()
+
+            def before(found: str, path: Path) -> None:
+                if found == operation and path.match(place) and not failed.is_set():
+                    failed.set()
+                    raise OSError(code, "the disk fails")
+
+            assert await compact(member, scene.replica(member))
+            member.store_disk.before = before
+            await failed.wait()
+            if code == errno.EIO:
+                await scene.wait(partial(_is_repaired, scene, member))
+
+        await _write_ahead(scene)
+        await scene.on_each(fail)
+        await _goes_on_in_new_generations(scene)
+
+    return event
+
+
+async def kill_before_the_choice(scene: Scene) -> None:
+    async def compact_and_die(member) -> None:
+        hosted = scene.replica(member)
+        assert await compact(member, hosted)
+        with hosted.store.checkpoints.suspended():
+            await _write_ahead(scene, 2)
+            await scene.restart(member)
+
+    await scene.on_each(compact_and_die)
+    await _goes_on_in_new_generations(scene)
 
 
 async def _has_snapshots(scene: Scene) -> None:
@@ -270,8 +337,19 @@ async def _split(scene: Scene) -> None:
 
 
 async def split(scene: Scene) -> None:
+    """The children get their first stores, and then their parent is released."""
     await _split(scene)
+    await scene.wait_for_all(has_one_generation)
     await scene.wait_for_all(scene.has_one_copy)
+
+
+async def split_with_late_children(scene: Scene) -> None:
+    """The children's first checkpoints take longer than their parent's release would."""
+    may_begin, is_due = Checkpoints.may_begin.fget, asyncio.Event()
+    late = property(lambda each: may_begin(each) and (each.is_settled or each.base_position > 0 or is_due.is_set()))
+    scene.faults.enter_context(patch.object(Checkpoints, "may_begin", late))
+    asyncio.get_running_loop().call_later(4.0, is_due.set)
+    await split(scene)
 
 
 async def small_by_split(scene: Scene) -> None:
@@ -287,6 +365,7 @@ async def encryption(scene: Scene) -> None:
     await scene.on_each(scene.restart)
     await scene.wait_for_all(lambda each: each.node.assembly.encrypting.rewritten, 60.0)
     await scene.wait(lambda: claims_encryption(scene.cluster), 60.0)
+    assert not [found for member in scene.nodes for found in plain_copies(member)]
     await scene.wait_for_all(scene.has_one_copy)
 
 
@@ -411,8 +490,14 @@ STORIES = {
     "full disk": Story(full_disk),
     "growing map": Story(growing_map(is_full=False), constants=_SMALL_MAP),
     "full map": Story(growing_map(is_full=True), constants=_SMALL_MAP),
-    "compaction": Story(compaction, constants={"COMPACT_INTERVAL_S": 0.5}),
+    "compaction": Story(compaction),
+    "second compaction": Story(second_compaction),
+    "kill before the choice": Story(kill_before_the_choice),
+    "failed sync of a new generation": Story(failed_choice("sync", "partitions.staged/*/data.mdb")),
+    "failed sync of the choice": Story(failed_choice("sync_directory", "partitions.next")),
+    "full disk between the renames": Story(failed_choice("rename", "partitions.next/*", errno.ENOSPC)),
     "split": Story(split, _DEFLATED, withholds_copies=True),
+    "late children": Story(split_with_late_children, _DEFLATED, withholds_copies=True),
     "encryption": Story(encryption, _DEFLATED),
     "small by deletes": Story(small_by_deletes, {"large_store_bytes": 45 << 10}),
     "small by a split": Story(small_by_split, {"large_store_bytes": 100 << 10}, withholds_copies=True),

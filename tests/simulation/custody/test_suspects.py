@@ -112,7 +112,7 @@ def test_stores_that_cannot_be_opened_for_a_while_still_count_as_copies(number):
 def test_a_store_that_fails_stays_while_no_peer_answers_and_is_tried_again_after_a_restart():
     async def story(scene):
         first, *others = scene.nodes
-        read = Path(scene.replica(first).store._environment.file).read_bytes
+        read = Path(scene.replica(first).store._environment.path, "data.mdb").read_bytes
         for member in others:
             await scene.stop(member)
         with patch.object(LmdbStores, "reopen", side_effect=StoreBroken("page 7 is bad")):

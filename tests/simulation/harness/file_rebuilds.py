@@ -60,7 +60,7 @@ class FileRebuild:
 
     def file_of(self, name):
         hosted = replica(self.world, name)
-        return Path(hosted.store._environment._room.path)
+        return Path(hosted.store.folder.path, "data.mdb")
 
     @property
     def pieces(self):
@@ -87,9 +87,9 @@ class FileRebuild:
         await asyncio.sleep(1)
         for member in world.cluster.nodes:
             assert not [
-                each for each in member.hosted_all() if each.lifecycle.unverified_copies or each.applying.mirrors
+                each for each in member.hosted_all() if each.lifecycle.unverified_copies or each.applying.gatherers
             ]
-        assert not list(world.node(self.target).folder.glob("partitions.staged/*received*"))
+        assert await until(lambda: not list(world.node(self.target).folder.glob("partitions.*/*")), 10)
 
 
 def run_rebuild(story, *, seed=1, expected_errors=(), **settings):

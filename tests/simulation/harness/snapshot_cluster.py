@@ -16,9 +16,9 @@ from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.waiting import until
 from trizone.cluster.settings import DEFAULT_LARGE_STORE_BYTES
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.snapshots.compactor import COMPACT_INTERVAL_S
 from trizone.storagenode.snapshots.keeper import CHECK_INTERVAL_S, IDLE_CHECKS, REST_S
 from trizone.storagenode.storage.store import SCHEMA
+from trizone.storagenode.upkeep.compactor import COMPACT_INTERVAL_S
 
 TABLE = "items"
 SMALL = {
@@ -31,7 +31,7 @@ SMALL = {
 SMALL_STORES = {"large_store_bytes": DEFAULT_LARGE_STORE_BYTES}
 """For stories about snapshots. Large stores keep none, and send their files instead."""
 ROOMY = {"log_bytes_max": 64 << 20}
-AT_REST_S = REST_S + COMPACT_INTERVAL_S + 11
+AT_REST_S = REST_S + COMPACT_INTERVAL_S + 16
 PADDING = 2000
 SETTLE_SECONDS = 20.0
 

@@ -3,6 +3,7 @@
 from contextlib import AbstractContextManager, closing, nullcontext
 from itertools import islice
 from math import inf
+from pathlib import Path
 from unittest.mock import patch
 
 from tests.support.builders.stores import ScratchStores
@@ -60,22 +61,27 @@ class WatchedStores(ScratchStores):
         return is_kept
 
     def _watched(self, store: LmdbStore, partition: int, replica: int) -> LmdbStore:
-        sync, path = store.sync, f"{self._path(partition, replica)}/data.mdb"
+        sync = store.sync
 
         def watched() -> None:
-            note_disk_wait("sync", path)
+            note_disk_wait("sync", self._path(partition, replica))
             sync()
-            if self._disk.exists(path):
+            if self._disk.exists(path := file_of(store)) and not store.is_stand_in:
                 self._disk.note_synced(path)
 
         store.sync = watched  # type: ignore[method-assign]
         return store
 
 
+def file_of(store: LmdbStore) -> str:
+    """Return the present path of a store's LMDB file."""
+    return f"{store._environment.path}/data.mdb"
+
+
 def note_damage(store: LmdbStore) -> None:
     """Tell the store's disk that a test damages its file, so that the replica need not keep a base."""
     if isinstance(store._disk, PowerCutDisk):
-        store._disk.note_damage(store._on_disk().file)
+        store._disk.note_damage(Path(store._on_disk().path, "data.mdb"))
 
 
 def damage_row(store: LmdbStore, key: bytes, value: bytes | None) -> None:

@@ -1,6 +1,5 @@
 """One mutant for each place that could cost a large store its only copy. Each names the story that must find it."""
 
-from contextlib import nullcontext
 from typing import Final
 
 from tests.simulation.custody.driver import tell
@@ -11,10 +10,11 @@ from trizone.storagenode.replicas import full_stores
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.replacing.replacer import Replacer
 from trizone.storagenode.snapshots.bases import CheckpointBases
-from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.splits.release import Release
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.custody import Custody
+from trizone.storagenode.storage.generations import Generations
+from trizone.storagenode.storage.lmdb_generation import LmdbGeneration
 from trizone.storagenode.upkeep.checkpointing import Checkpointing
 from trizone.storagenode.upkeep.reopening import Reopening
 from trizone.storagenode.upkeep.unsafe_recovery import StoppedNode
@@ -41,8 +41,9 @@ async def _revoke_for_room(_hosted, checkpoints, executor) -> None:
     await executor.run(lambda: _revoke(checkpoints))
 
 
-def _revoke_for_hold(self, hosted, checkpoints) -> None:
-    self._parts.tasks.essential(_revoke_for_room(hosted, checkpoints, self._parts.executor))
+async def _revoke_at_bound(self, hosted, checkpoints, bound) -> None:
+    await _revoke_for_room(hosted, checkpoints, self._parts.executor)
+    bound.close()
 
 
 def _revoking_first(function):
@@ -55,7 +56,6 @@ def _revoking_first(function):
 
 
 _NO_OTHER_BASE_NEEDED = replaced(Custody, "_has_other_base", lambda *_: True)
-_NO_COVER = replaced(SnapshotCopier, "covering", lambda *_: nullcontext())
 
 add(
     "the log is released beyond the checkpoint",
@@ -122,8 +122,8 @@ add("a damaged lock file discards the store", "zeroed lock file", NO_CHECKPOINT,
 add("a suspicion discards the store", "suspected damage", NO_CHECKPOINT, _DISCARDS_SUSPECT)
 add("a damaged store goes before its replacement", "real damage", "went before its replacement", _DISCARDS_SUSPECT)
 add("a halt revokes the checkpoint", "halt", NO_CHECKPOINT, wrapped(HostedReplica, "contain", _revoking_first))
-add("a slow disk revokes it", "slow disk", NO_CHECKPOINT, replaced(Checkpointing, "_hold", _revoke_for_hold))
-add("a growing map revokes it", "growing map", NO_CHECKPOINT, replaced(Checkpointing, "_hold", _revoke_for_hold))
+add("a slow disk revokes it", "slow disk", NO_CHECKPOINT, replaced(Checkpointing, "_advance", _revoke_at_bound))
+add("a growing map revokes it", "growing map", NO_CHECKPOINT, replaced(Checkpointing, "_advance", _revoke_at_bound))
 add("a full disk revokes it", "full disk", NO_CHECKPOINT, replaced(full_stores, "_advance", _revoke_for_room))
 add("a full map revokes it", "full map", NO_CHECKPOINT, replaced(full_stores, "_advance", _revoke_for_room))
 add(
@@ -132,28 +132,39 @@ add(
     WRONG_PAGES,
     edited(Checkpoints, "unpinned", "self._pin = self._begin_pin()", "pass"),
 )
+_CHOOSES_EARLY = edited(
+    Checkpoints, "_finish", "self._sync_file()", "self._settle and self._settle(self._applied)\n    self._sync_file()"
+)
+_STAYS_STAGED = replaced(LmdbGeneration, "_settle", lambda *_: None)
+for _story in ("compaction", "encryption", "split"):
+    add(f"a generation is chosen before its checkpoint is durable, in a {_story}", _story, LOST, _CHOOSES_EARLY)
+add("the log is released before the rename", "encryption", f"{LOST} .* its checkpoint is at position", _STAYS_STAGED)
 add(
-    "a compaction deletes its snapshot before the swap",
+    "the former generation goes before the choice is durable",
     "compaction",
-    LOST,
-    edited(
-        Replacer,
-        "_catch_up_and_swap",
-        "if replacement.catch_up is not None:",
-        "self._custody._folder.remove_all(hosted.partition_id, hosted.replica.replica)\n"
-        "        if replacement.catch_up is not None:",
-    ),
+    NO_CHECKPOINT,
+    edited(Generations, "choose", "self._disk.sync_directory(self._next)", "pass"),
+)
+add(
+    "a child counts as durable before it is chosen",
+    "split",
+    NO_CHECKPOINT,
+    edited(LmdbGeneration, "swap", "succeed(self._settle,", "succeed(self._settle if former else lambda _: None,"),
+)
+add(
+    "a generation that is not chosen forgets the former one's base",
+    "failed sync of a new generation",
+    "could not be made durable",
+    edited(Checkpoints, "succeed", "= former.base_position", "= 0"),
 )
 add(
     "a parent does not wait for its children's bases",
-    "split",
+    "late children",
     LOST,
     edited(Release, "secure", "for child in children:", "return True\n    for child in children:"),
 )
-add("a parent is released without a snapshot", "split", NO_CHECKPOINT, _NO_OTHER_BASE_NEEDED, _NO_COVER)
-add("a store is encrypted without a snapshot", "encryption", NO_CHECKPOINT, _NO_OTHER_BASE_NEEDED, _NO_COVER)
 _NO_SNAPSHOT_YET = replaced(Custody, "has_current_snapshot", lambda *_: True)
-for _story in ("small by deletes", "small by a split", "small by the threshold"):
+for _story in ("small by deletes", "small by the threshold"):
     add(f"a store that is {_story} takes no snapshot", _story, NO_CHECKPOINT, _NO_OTHER_BASE_NEEDED, _NO_SNAPSHOT_YET)
 add(
     "the old store goes before the log records a peer's copy",
@@ -161,9 +172,9 @@ add(
     NO_CHECKPOINT,
     edited(
         Replacer,
-        "_record_and_swap",
-        "await self._flusher.flushed()",
-        "(old := hosted.store.checkpoints).is_relied_on = False; old.revoke(); await self._flusher.flushed()",
+        "_build_and_swap",
+        "await self._choose(",
+        "(old := hosted.store.checkpoints).is_relied_on = False; old.revoke(); await self._choose(",
     ),
 )
 add(

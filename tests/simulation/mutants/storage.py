@@ -33,7 +33,7 @@ from trizone.storagenode.state.in_flight import InFlight
 from trizone.storagenode.state.index_rows import IndexRows
 from trizone.storagenode.storage.checkpoints import record
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
-from trizone.storagenode.storage.lmdb_restoration import LmdbRestoration
+from trizone.storagenode.storage.lmdb_generation import LmdbGeneration
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.snapshot_manifest import Manifest
 
@@ -82,16 +82,16 @@ def count_the_tail_before_it_is_synced() -> Iterator[None]:
 def operation_ids_left_out_of_a_snapshot() -> Iterator[None]:
     """Whoever starts from a snapshot does what was done before once more."""
     restored_at: dict[LmdbStore, int] = {}
-    swap, read = LmdbRestoration.swap, LmdbStore.operation_ids
+    swap, read = LmdbGeneration.swap, LmdbStore.operation_ids
 
-    def noting(self: LmdbRestoration, into: LmdbStore) -> None:
+    def noting(self: LmdbGeneration, into: LmdbStore) -> None:
         swap(self, into)
         restored_at[into] = into.applied().position
 
     def later_ids(self: LmdbStore, first_position: int = 0) -> Any:
         return read(self, max(first_position, restored_at.get(self, -1) + 1))
 
-    with replaced(LmdbRestoration, "swap", noting), replaced(LmdbStore, "operation_ids", later_ids):
+    with replaced(LmdbGeneration, "swap", noting), replaced(LmdbStore, "operation_ids", later_ids):
         yield
 
 
@@ -122,7 +122,7 @@ def snapshot_without_its_position() -> Iterator[None]:
 @mutant(_DAMAGED_STORE, {"stop, then power loss": 4.0, "isolate": 2.0, "two sides": 1.0}, clients=10)
 def clean_file_before_the_sync() -> Iterator[None]:
     """A node that stops says that its stores are whole before they are on the disk."""
-    with replaced(Replicas, "sync", lambda _self: None), wrapped(WatchedStores, "open", _checking_the_tree):
+    with replaced(Replicas, "sync", lambda _self: True), wrapped(WatchedStores, "open", _checking_the_tree):
         yield
 
 

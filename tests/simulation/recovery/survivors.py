@@ -221,7 +221,7 @@ class Scene:
             flip_row(self.hosted(x))
         if state.snapshot == "flipped" and is_large and not self.hosted(x).replica.log_only:
             store = self.hosted(x).store
-            store.checkpoints.begin(store.applied().position)()
+            store.checkpoints.begin(store.applied())()
         if "known" in state.store:
             assert await until(lambda: x.node.upkeep.scrub.damaged_rows, step=0.05), describe(self.cluster)
             await asyncio.sleep(0.5)

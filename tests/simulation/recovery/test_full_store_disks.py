@@ -8,8 +8,10 @@ from unittest.mock import patch
 
 import pytest
 
+from tests.simulation.harness.compactions import compact, has_one_generation
 from tests.simulation.harness.replicas import follower
 from tests.simulation.harness.snapshot_cluster import TABLE, run
+from tests.simulation.swarm.thresholds import lowered
 from tests.support.tiers import tiered
 from tests.support.waiting import until
 from trizone.storagenode.replicas.health import Damage
@@ -52,12 +54,13 @@ def test_every_step_survives_a_full_disk(cause):
             assert await until(lambda: hosted.store.checkpoints and hosted.store.checkpoints.is_current, 30, 0.1)
             with FullOnce(member, skipped) as full:
                 if cause == "compaction":
-                    await member.process.start(member.node.snapshots.copier.take(hosted, lambda _: True))
+                    await compact(member, hosted)
                 else:
                     fault = Damage.ROW if cause == "repair" else Damage.DIVERGED
                     member.process.call(hosted.events.damaged, hosted, fault, "a bit flipped")
                     assert await until(lambda: hosted.health.is_damaged, 1, 0.00001)
                     await until(lambda: not hosted.health.is_damaged, 30, 0.1)
+                assert await until(lambda: has_one_generation(member), 30, 0.1), skipped
             assert not world.cluster.failures, skipped
             assert not hosted.health.is_damaged, skipped
             if full.left >= 0:
@@ -69,11 +72,13 @@ def test_every_step_survives_a_full_disk(cause):
         world.check()
         await world.check_items()
 
-    run(5, story, snapshot_log_bytes=64 << 20)
+    # A replica that applies minutes of its log in one write remembers their operation ids for longer than its peers.
+    with lowered({"GENERATION_MS": 3_600_000}):
+        run(5, story, snapshot_log_bytes=64 << 20)
 
 
-@pytest.mark.parametrize("then", tiered(extended=["space"], slow=["a drop", "no space"]))
-def test_the_swap_of_a_recorded_snapshot_waits_a_while_for_space(then):
+@pytest.mark.parametrize("then", tiered(extended=["space"], slow=["a drop"]))
+def test_a_peers_copy_that_cannot_be_renamed_is_fetched_again(then):
     async def story(world):
         await world.start()
         await world.write(3)
@@ -91,13 +96,9 @@ def test_the_swap_of_a_recorded_snapshot_waits_a_while_for_space(then):
                 assert await until(lambda: not node.snapshots.copier.bulk.locked(), 10, 0.1)
                 assert node.tasks.error is None
                 return
-            if then == "no space":
-                member.disk_fails = True
-                assert await until(lambda: member.down, 40, 0.5)
-        if member.down:
-            member.start()
+        assert await until(lambda: not hosted.health.is_damaged, 60, 0.1)
         await world.settle()
         world.check()
         await world.check_items()
 
-    run(5, story)
+    run(5, story, expected_errors=("a bit flipped", "could not be kept"))

@@ -5,12 +5,14 @@ from itertools import product
 
 import pytest
 
+from tests.simulation.harness.compactions import compact
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from tests.simulation.recovery.threads import Gate
 from tests.simulation.splits.steps import active, order
 from tests.support.tiers import tiered
 from tests.support.waiting import until
 from trizone.storagenode.replicas.health import WHOLE, Damage
+from trizone.storagenode.storage import lmdb_generation
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.upkeep import encrypting
@@ -64,11 +66,10 @@ class Overlap:
         return self.member.node.hosted(self.partition.id)
 
     def hold_at(self, step, cause):
-        create = "stage" if cause in ("encryption", "child", "parent") else "receive" if cause == "peer" else "restore"
         owner, name = {
-            "creating": (LmdbStores, create),
+            "creating": (LmdbStores, "stage"),
             "cleaning": (LmdbStore, "close"),
-            "opening": (LmdbStores, "_open_file"),
+            "opening": (lmdb_generation, "reserve_record"),
         }[step]
         real = getattr(owner, name)
 
@@ -93,7 +94,7 @@ class Overlap:
         self.member.process.call(self.hosted.events.damaged, self.hosted, Damage.DIVERGED, "it differs")
 
     async def compaction(self):
-        self.member.process.start(self.member.node.snapshots.copier.take(self.hosted, lambda _: True))
+        compact(self.member, self.hosted)
 
     async def encryption(self):
         self.may_encrypt = True

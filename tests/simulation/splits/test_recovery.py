@@ -16,12 +16,13 @@ from tests.simulation.splits.steps import active, filled, finished, follower_nod
 from tests.support.waiting import until
 from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.replicas.hand_overs import HandOvers
+from trizone.storagenode.replicas.replacing.live_copy import LiveCopy
 from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.snapshots.installer import Installer
 from trizone.storagenode.splits.children import Children
-from trizone.storagenode.splits.live_copy import LiveCopy
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.row_sums import ALL
+from trizone.storagenode.upkeep.checkpointing import Checkpointing
 
 pytestmark = pytest.mark.extended
 
@@ -122,11 +123,14 @@ def test_a_preferred_leader_takes_over_only_when_it_has_derived_its_state(monkey
 
 @pytest.mark.rotating_repeats
 @pytest.mark.parametrize(
-    ("step", "settings"),
-    [((SnapshotCopier, "take"), {"large_store_bytes": 1 << 30}), ((Children, "endow"), {})],
+    ("steps", "settings"),
+    [
+        ([(SnapshotCopier, "take"), (Checkpointing, "_take")], {"large_store_bytes": 1 << 30}),
+        ([(Children, "endow")], {}),
+    ],
     ids=["no bases", "no stores"],
 )
-def test_a_lagging_parent_keeps_its_rows_while_its_children_need_them(step, settings, monkeypatch):
+def test_a_lagging_parent_keeps_its_rows_while_its_children_need_them(steps, settings, monkeypatch):
     async def story(made):
         await made.start((TABLE, "other"))
         await made.write(40)
@@ -144,7 +148,8 @@ def test_a_lagging_parent_keeps_its_rows_while_its_children_need_them(step, sett
 
             monkeypatch.setattr(owner, name, delayed)
 
-        delay(*step, lambda _: True)
+        for step in steps:
+            delay(*step, lambda _: True)
         delay(Installer, "_attempt", lambda hosted: hosted is not lagging)
         await order(made, parent)
         assert await until(lambda: lagging.partition.split is not None, step=0.0002)

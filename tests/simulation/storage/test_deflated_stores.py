@@ -73,7 +73,7 @@ def test_replicas_with_other_settings_have_equal_sums_sizes_indexes_and_changes(
 
 
 def test_an_older_store_is_compacted_once_and_a_rebuild_keeps_its_rows_deflated(monkeypatch):
-    monkeypatch.setattr("trizone.storagenode.snapshots.compactor.SPARSE_BYTES", 64 << 10)
+    monkeypatch.setattr("trizone.storagenode.upkeep.compactor.SPARSE_BYTES", 64 << 10)
 
     async def story(made):
         await made.start()
@@ -83,7 +83,7 @@ def test_an_older_store_is_compacted_once_and_a_rebuild_keeps_its_rows_deflated(
         before = replica(made, "node-a").store.space().file
         await made.write(1, keys=100)
         await asyncio.sleep(3 * AT_REST_S)
-        assert [member.node.snapshots.copier.compacted for member in made.cluster.nodes] == [1, 1, 1]
+        assert [member.node.upkeep.compactor.compacted for member in made.cluster.nodes] == [1, 1, 1]
         assert replica(made, "node-a").store.space().file < before / 4
         configure(made.node("node-b"), compress_large_stores=False)
         await replace_disk(made, "node-b")

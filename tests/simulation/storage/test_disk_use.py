@@ -51,7 +51,7 @@ def test_an_idle_table_keeps_no_log_beyond_its_age_and_the_nodes_come_to_rest():
 
 @pytest.mark.rotating
 def test_a_growing_table_takes_one_snapshot_once_it_rests(monkeypatch):
-    monkeypatch.setattr(f"{SNAPSHOTS}.compactor.SPARSE_BYTES", 0)
+    monkeypatch.setattr("trizone.storagenode.upkeep.compactor.SPARSE_BYTES", 0)
     monkeypatch.setattr("tests.simulation.harness.snapshot_cluster.PADDING", 1000)
 
     async def story(made):
@@ -76,7 +76,7 @@ def test_a_growing_table_takes_one_snapshot_once_it_rests(monkeypatch):
 
 @pytest.mark.slow
 def test_a_resting_store_that_lost_half_of_its_items_shrinks_with_its_snapshot(monkeypatch):
-    monkeypatch.setattr(f"{SNAPSHOTS}.compactor.SPARSE_BYTES", 0)
+    monkeypatch.setattr("trizone.storagenode.upkeep.compactor.SPARSE_BYTES", 0)
 
     async def story(made):
         def size():

@@ -1,6 +1,5 @@
 """Syncs run beside the event loop, and still precede the steps that depend on them."""
 
-import asyncio
 from contextlib import ExitStack
 from pathlib import Path
 from unittest.mock import patch
@@ -8,13 +7,13 @@ from unittest.mock import patch
 import lmdb
 import pytest
 
+from tests.simulation.harness.compactions import has_one_generation, prepare_compaction
 from tests.simulation.harness.replicas import leader
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from tests.support.power_cuts import WatchedFile
 from tests.support.unforeseen import expecting_errors
 from tests.support.waiting import until
 from trizone.storagenode.core.store_errors import MapFull, StoreFull
-from trizone.storagenode.snapshots.copier import SnapshotCopier
 
 pytestmark = pytest.mark.extended
 NO_SNAPSHOTS = {"snapshot_log_bytes": 64 << 20}
@@ -77,24 +76,17 @@ def test_a_full_store_goes_on_without_its_checkpoint(error):
     run(1, story, **NO_SNAPSHOTS)
 
 
-@pytest.mark.parametrize("cut", ["before the swap", "after it"])
-def test_no_checkpoint_begins_between_the_revocation_and_the_swap(cut):
+@pytest.mark.parametrize("cut", ["before the swap", "after it", "after the choice"])
+def test_a_store_keeps_its_checkpoint_throughout_a_compaction(cut):
     async def story(world):
         member, hosted = await with_old_checkpoint(world)
-        record, reached, go_on = Path(hosted.store._environment.path, "checkpoint"), asyncio.Event(), asyncio.Event()
-
-        async def slow_catch_up(*_):
-            reached.set()
-            await go_on.wait()
-
-        with patch.object(SnapshotCopier, "_catch_up", slow_catch_up):
-            compacting = member.process.start(member.node.snapshots.copier.take(hosted, lambda _: True))
-            assert await until(reached.is_set, 5)
-        assert not await until(record.exists, 3, 0.1)
-        if cut == "after it":
-            go_on.set()
-            await compacting
-            assert member.node.snapshots.copier.compacted == 1
+        record = Path(hosted.store._environment.path, "checkpoint")
+        finish = await prepare_compaction(member, hosted)
+        if cut != "before the swap":
+            assert await finish()
+        assert member.store_disk.durable(record)
+        if cut == "after the choice":
+            assert await until(lambda: has_one_generation(member), 5)
         await survives_power_cut(world, member)
 
     run(1, story, **NO_SNAPSHOTS)

@@ -7,6 +7,7 @@ from unittest.mock import patch
 import pytest
 
 from tests.simulation.faults.splits import order_split
+from tests.simulation.harness.compactions import prepare_compaction
 from tests.simulation.harness.replicas import follower, leader, replica
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from tests.simulation.storage.hidden_rows import (
@@ -214,16 +215,16 @@ def test_a_backup_reads_its_uploaded_runs_again_if_their_source_was_damaged(monk
 
 
 def test_compaction_does_not_hide_damage_from_a_copy_that_has_read_it(monkeypatch):
-    """The intact snapshot is ready to replace the store between the copy's read and its verification."""
+    """The intact new generation is ready to replace the store between the copy's read and its verification."""
     step, prepare, waiting, compacted = Verification.step, filled, asyncio.Event(), []
 
     async def filled_and_compacting(world, role):
         member, hosted = await prepare(world, role)
-        snapshot = await (copier := member.node.snapshots.copier)._take(hosted)
+        finish = await prepare_compaction(member, hosted)
 
         async def compact():
             await waiting.wait()
-            compacted.append(await copier._compact(hosted, snapshot))
+            compacted.append(await finish())
 
         world.cluster.start_work(compact())
         return member, hosted

@@ -9,8 +9,8 @@ from tests.simulation.harness.replicas import newest, replica
 from tests.simulation.harness.snapshot_cluster import AT_REST_S, ROOMY, TABLE, run
 from tests.support.waiting import until
 from trizone.storagenode.core.store_errors import StoreBroken
-from trizone.storagenode.snapshots import compactor
 from trizone.storagenode.storage.pinned_file import PinnedFile
+from trizone.storagenode.upkeep import compactor
 
 pytestmark = pytest.mark.extended
 
@@ -32,6 +32,10 @@ def copier(world):
     return world.node(NODE).node.snapshots.copier
 
 
+def compacted(world):
+    return world.node(NODE).node.upkeep.compactor.compacted
+
+
 def file_bytes(world):
     return replica(world, NODE).store.space().file
 
@@ -51,18 +55,18 @@ def test_it_shrinks_without_a_snapshot_and_is_left_alone_after_single_writes_and
         full = file_bytes(world)
         assert newest(world, NODE) is None
         await asyncio.sleep(AT_REST_S)
-        assert (copier(world).taken, copier(world).compacted, samples.call_count) == (1, 1, 3)
+        assert (copier(world).taken, compacted(world), samples.call_count) == (0, 1, 3)
         assert file_bytes(world) < 0.6 * full
         for _ in range(5):
             await world.put(1)
             await asyncio.sleep(AT_REST_S)
-        assert copier(world).compacted == 1
+        assert compacted(world) == 1
         assert samples.call_count <= 9  # its first writes make the file a few pages longer
         await world.node(NODE).crash()
         before = samples.call_count
         world.node(NODE).start()
         await asyncio.sleep(3 * AT_REST_S)
-        assert (copier(world).taken, samples.call_count) == (0, before + 1)
+        assert (compacted(world), samples.call_count) == (0, before + 1)
         world.check()
         await world.check_items()
 
@@ -76,40 +80,10 @@ def test_bursts_that_undo_each_compaction_end_them_until_a_long_rest():
         for _ in range(7):
             await world.write(KEYS, keys=KEYS, at_once=KEYS)
             await asyncio.sleep(AT_REST_S)
-        assert copier(world).compacted == 2
-        assert await until(lambda: copier(world).compacted == 3, compactor.EXTRA_RESTS_S[2], step=1)
+        assert compacted(world) == 2
+        assert await until(lambda: compacted(world) == 3, compactor.EXTRA_RESTS_S[2], step=1)
         await world.check_items()
 
-    run(1, story, **SETTINGS)
-
-
-@pytest.mark.rotating_repeats
-@pytest.mark.parametrize(
-    ("is_half_free", "writes", "is_given_up"), [(False, 150, True), (False, 1, False), (True, 150, True)]
-)
-def test_a_compaction_is_put_off_if_writes_grow_the_file_meanwhile(is_half_free, writes, is_given_up, monkeypatch):
-    async def story(world):
-        async def pause(_bytes):
-            has_begun.set()
-            await may_go_on.wait()
-
-        await fill_and_delete(world)
-        full, has_begun, may_go_on = file_bytes(world), asyncio.Event(), asyncio.Event()
-        monkeypatch.setattr(compactor, "is_wasteful", lambda _: is_half_free and not copier(world).compacted)
-        with patch.object(copier(world).pace, "take", pause):
-            await has_begun.wait()
-            for _ in range(writes):
-                await world.put(KEYS // 2)
-                world.node(NODE).process.call(replica(world, NODE).applying.flush)
-            may_go_on.set()
-        await asyncio.sleep(5)
-        assert (copier(world).taken, copier(world).compacted) == ((0, 0) if is_given_up else (1, 1))
-        assert await until(lambda: copier(world).compacted == 1, 4 * AT_REST_S, step=1)
-        assert file_bytes(world) < 0.7 * full
-        world.check()
-        await world.check_items()
-
-    monkeypatch.setattr(compactor, "COMPACT_BYTES", 0)
     run(1, story, **SETTINGS)
 
 
@@ -119,8 +93,8 @@ def test_a_larger_store_rests_longer_before_its_compaction(monkeypatch):
         await fill_and_delete(world)
         monkeypatch.setattr(compactor, "BYTES_PER_REST_S", replica(world, NODE).store.space().live // 100)
         await asyncio.sleep(90)
-        assert copier(world).taken == 0
-        assert await until(lambda: copier(world).compacted == 1, 2 * AT_REST_S, step=1)
+        assert compacted(world) == 0
+        assert await until(lambda: compacted(world) == 1, 2 * AT_REST_S, step=1)
 
     run(1, story, **SETTINGS)
 
@@ -130,7 +104,7 @@ def test_a_sample_that_meets_damage_is_not_repeated_and_compacts_nothing(samples
     async def story(world):
         await fill_and_delete(world)
         await asyncio.sleep(4 * AT_REST_S)
-        assert (copier(world).taken, samples.call_count) == (0, 3)
+        assert (compacted(world), samples.call_count) == (0, 3)
         assert not replica(world, NODE).health.is_damaged
 
     samples.side_effect = StoreBroken("page 7 has a damaged header")

@@ -18,7 +18,8 @@ from tests.support.simulated.machine import CutShort
 from tests.support.tiers import tiered
 from tests.support.unlifted import unlifted
 from tests.support.waiting import until
-from trizone.storagenode.snapshots import downloads, pin_growth
+from trizone.storagenode.replicas import pins
+from trizone.storagenode.snapshots import downloads
 from trizone.storagenode.snapshots.source import IDLE_SECONDS
 from trizone.storagenode.snapshots.walking import require_whole
 from trizone.storagenode.storage.layout import ITEM
@@ -173,12 +174,14 @@ def test_a_stalled_receiver_loses_its_pin_at_the_limit_and_gets_a_snapshot(spare
     async def story(rebuild, world):
         await rebuild.prepare(world)
         node = rebuild.node(rebuild.source)
-        with patch.object(world.node(rebuild.source).disk, "free", lambda _: RESERVE + spare_bytes):
+        store = rebuild.sender.store
+        size, limit = store.space().file, min(pins.READER_BYTES_MIN, spare_bytes // 2)
+        end = RESERVE + spare_bytes + size
+        with patch.object(world.node(rebuild.source).disk, "free", lambda _: end - store.space().file):
             await asyncio.sleep(2)  # until it has measured its disk
             await rebuild.begin(pieces=1)
-        world.cluster.network.cut(rebuild.source, rebuild.target)
-        size, limit = rebuild.sender.store.space().file, min(pin_growth.LIMIT_BYTES_MIN, spare_bytes // 2)
-        largest = await write_and_read(rebuild, world, lambda: not rebuild.sender.lifecycle.unverified_copies, 50)
+            world.cluster.network.cut(rebuild.source, rebuild.target)
+            largest = await write_and_read(rebuild, world, lambda: not rebuild.sender.lifecycle.unverified_copies, 50)
         assert 0.8 * limit < largest - size < limit + (400 << 10)
         assert node.snapshots.trimmer._sent(rebuild.sender.partition_id) is None
         world.cluster.network.mend()
@@ -288,7 +291,7 @@ def test_a_receiver_that_is_stuck_does_not_fill_the_senders_log(trouble):
 def test_a_receiver_whose_disk_fills_leaves_nothing_and_tries_again(place):
     async def story(rebuild, world):
         def fail(_operation, path):
-            if "received" in str(path) or str(path).endswith(".data"):
+            if "partitions.staged" in str(path) or str(path).endswith(".data"):
                 failed.append(path)
                 raise OSError(errno.ENOSPC, "no space")
 
@@ -313,7 +316,7 @@ def test_a_power_cut_of_the_receiver_at_any_step_is_harmless(step):
 
     async def story(rebuild, world):
         def cut(operation, path):
-            counts = re.search("snapshots|received", str(path)) or "manifest" in str(steps)
+            counts = re.search("snapshots|partitions.(staged|next)", str(path)) or "manifest" in str(steps)
             if counts and (operation.startswith("sync") or (operation, path) not in steps):
                 steps.append((operation, path))
                 if len(steps) == step + 1:
@@ -329,7 +332,7 @@ def test_a_power_cut_of_the_receiver_at_any_step_is_harmless(step):
         await world.settle(60)
         world.check()
         await world.check_items()
-        assert not list(member.folder.glob("partitions.staged/*"))
+        assert await until(lambda: not list(member.folder.glob("partitions.*/*")), 5)
 
     run_rebuild(story)
 
@@ -382,7 +385,7 @@ def test_damage_on_the_receivers_disk_does_not_condemn_the_sender():
         rows = Pages(rebuild.file_of(rebuild.source).read_bytes()).rows
         offset = min(at for key, (_, at) in rows.items() if key.startswith(ITEM)) + 200
         await rebuild.begin(pieces=offset // (256 << 10) + 4)
-        (path,) = world.node(rebuild.target).folder.glob("partitions.staged/*received.mdb")
+        (path,) = world.node(rebuild.target).folder.glob("partitions.staged/*/data.mdb")
         data = bytearray(path.read_bytes())
         data[offset] ^= 1
         put_back(path, data)

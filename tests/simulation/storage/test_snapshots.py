@@ -16,14 +16,13 @@ from tests.simulation.harness.snapshot_cluster import SMALL, SnapshotCluster
 from tests.support.tiers import tiered
 from tests.support.waiting import until
 from trizone.api.http.messages import HttpRequest, HttpResponse
-from trizone.cluster.runtime.ballast import PIECES
 from trizone.cluster.settings import DEFAULT_LARGE_STORE_BYTES
 from trizone.cluster.wire.replication_pb2 import SnapshotReply
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.snapshots.installer import Installer
 from trizone.storagenode.snapshots.source import IDLE_SECONDS, SnapshotSource
 from trizone.storagenode.snapshots.walking import RowsDamaged
-from trizone.storagenode.storage.lmdb_restoration import LmdbRestoration
+from trizone.storagenode.storage.generations import Generations
 from trizone.storagenode.storage.snapshot_folder import SnapshotCorrupt
 
 pytestmark = pytest.mark.extended
@@ -323,17 +322,9 @@ async def damage_a_follower(made: SnapshotCluster, fault=Damage.STORE) -> str:
 
 @pytest.mark.rotating
 @pytest.mark.parametrize("cause", [restart_without_state, damage_a_follower])
-@pytest.mark.parametrize(
-    ("codes", "stops"),
-    [
-        ([errno.ENOSPC], False),
-        ([errno.ENOSPC] * PIECES, False),
-        ([errno.ENOSPC] * (PIECES + 1), False),
-        ([errno.EIO], True),
-    ],
-)
-def test_a_store_that_cannot_be_renamed_leaves_no_replica_without_state(monkeypatch, cause, codes, stops):
-    real, left = LmdbRestoration.swap, list(codes)
+@pytest.mark.parametrize("code", [errno.ENOSPC, errno.EIO])
+def test_a_store_that_cannot_be_renamed_leaves_no_replica_without_state(monkeypatch, cause, code):
+    real, left = Generations.choose, [code]
 
     def failing(*arguments):
         if left:
@@ -343,12 +334,6 @@ def test_a_store_that_cannot_be_renamed_leaves_no_replica_without_state(monkeypa
     async def story(made: SnapshotCluster) -> None:
         member = made.node(await cause(made))
         assert await until(lambda: not left, 5)
-        if stops:
-            assert await until(lambda: made.cluster.failures, 5)
-            await member.crash()
-            assert all("the rename failed" in failure for failure in made.cluster.failures)
-            made.cluster.failures.clear()
-            member.start()
         await made.write(20)
         await made.settle()
         assert await until(lambda: replica(made, member.name).health.serves, 10)
@@ -356,8 +341,8 @@ def test_a_store_that_cannot_be_renamed_leaves_no_replica_without_state(monkeypa
         made.check()
         await made.check_items()
 
-    monkeypatch.setattr(LmdbRestoration, "swap", failing)
-    run(5, story, expected_errors=("is of no use", "has lost its state", "a bit flipped"))
+    monkeypatch.setattr(Generations, "choose", failing)
+    run(5, story, expected_errors=("the rename failed", "is of no use", "has lost its state", "a bit flipped"))
 
 
 @pytest.mark.rotating
@@ -466,7 +451,7 @@ def test_the_log_stays_within_its_bound_though_idle_partitions_pin_it() -> None:
 
 @pytest.mark.rotating
 def test_a_file_that_is_mostly_empty_is_replaced_by_its_compact_copy(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("trizone.storagenode.snapshots.copier.COMPACT_BYTES", 64 << 10)
+    monkeypatch.setattr("trizone.storagenode.upkeep.compactor.COMPACT_BYTES", 64 << 10)
 
     async def story(made: SnapshotCluster) -> None:
         await made.start()
@@ -479,7 +464,7 @@ def test_a_file_that_is_mostly_empty_is_replaced_by_its_compact_copy(monkeypatch
         await made.settle()
         for member in made.cluster.nodes:
             assert member.node is not None
-            assert member.node.snapshots.copier.compacted >= 1
+            assert member.node.upkeep.compactor.compacted >= 1
             space = replica(made, member.name).store.space()
             assert space.file <= max(2 * space.live, space.live + (64 << 10))
         made.check()

@@ -9,6 +9,7 @@ from unittest.mock import patch
 import pytest
 
 from tests.simulation.faults.splits import order_split
+from tests.simulation.harness.compactions import prepare_compaction
 from tests.simulation.harness.replicas import follower, leader, replica
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from tests.simulation.storage.hidden_rows import (
@@ -200,14 +201,14 @@ async def other_scans_evict_it(world):
 def test_a_compaction_does_not_hide_damage_from_an_export(event, monkeypatch):
     async def story(world):
         member, hosted = await filled(world, leader)
-        copier = member.node.snapshots.copier
-        snapshot = await copier._take(hosted)
+        await member.process.start(member.node.snapshots.copier.take(hosted))  # a later one would find the damage
+        finish = await prepare_compaction(member, hosted)
         damage_at_first_read(hosted)
         await export.start(world)
         await event(world)
-        await copier._compact(hosted, snapshot)
+        is_compacted = await finish()
         await export.finish(world)
-        assert copier.compacted == (event is not nothing_else_happens)  # a forgotten export does not hold it up
+        assert is_compacted == (event is not nothing_else_happens)  # a forgotten export does not hold it up
 
     export = HeldExport(monkeypatch)
     run(1, story)
@@ -298,18 +299,17 @@ def test_a_backup_reads_again_if_its_source_was_compacted_in_the_same_term():
 
     async def story(world):
         member, hosted = await filled(world, leader)
-        copier, (key, stale) = member.node.snapshots.copier, list(hosted.store.scan(b"", b""))[3]
+        key, stale = list(hosted.store.scan(b"", b""))[3]
         await world.write(ITEMS + 1, keys=ITEMS + 1)
         await world.settle()
-        snapshot = await copier._take(hosted)
+        finish = await prepare_compaction(member, hosted)
         hosted.store._on_disk().write(lambda writing: writing.put(layout.ITEM + key, stale), lambda: None)
         with patch.object(Verification, "step", return_value=False):
             started = await call(world, "CreateBackup", TableName=TABLE, BackupName="one")
             assert await until(lambda: hosted.lifecycle.unverified_copies, 10)
             (copy,) = hosted.lifecycle.unverified_copies
             copy.close()
-            await copier._compact(hosted, snapshot)
-        assert copier.compacted
+            assert await finish()
         await asyncio.sleep(15)
         arn = started["BackupDetails"]["BackupArn"]
         await call(world, "RestoreTableFromBackup", TargetTableName="copy", BackupArn=arn)

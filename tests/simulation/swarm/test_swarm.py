@@ -16,7 +16,7 @@ from tests.simulation.swarm.scenario import run_swarm
 from tests.simulation.swarm.thresholds import LOWERED, lowered
 from tests.support.tiers import tiered
 from trizone.storagenode.storage.lmdb_environment import Environment
-from trizone.storagenode.storage.lmdb_store import LmdbStore
+from trizone.storagenode.storage.lmdb_generation import LmdbGeneration
 
 SHAPE = Shape(partitions=1, settings={**TRIMMING, "scrub_interval": 2.0})
 CALM = SwarmPlan(shape=SHAPE, features=Features(), weights={"hand over": 1}, thresholds=tuple(LOWERED))
@@ -47,7 +47,7 @@ def test_disk_faults_take_effect_and_depend_only_on_the_seed():
 def test_small_stores_grow_their_maps_and_are_compacted():
     with (
         patch.object(Environment, "_resize", autospec=True, side_effect=Environment._resize) as resize,
-        patch.object(LmdbStore, "swap", autospec=True, side_effect=LmdbStore.swap) as swap,
+        patch.object(LmdbGeneration, "swap", autospec=True, side_effect=LmdbGeneration.swap) as swap,
     ):
         clean_run(1, replace(CALM, lasting="wrong clocks"))
     assert (resize.called, swap.called) == (True, True)

@@ -9,7 +9,7 @@ from unittest.mock import patch
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 
 LOWERED: Final[Mapping[str, Mapping[str, float]]] = {
-    "compaction": {"COMPACT_BYTES": 8 << 10, "SPARSE_BYTES": 8 << 10, "COMPACT_INTERVAL_S": 0.5, "CATCH_UP_BYTES": 512},
+    "compaction": {"COMPACT_BYTES": 8 << 10, "SPARSE_BYTES": 8 << 10, "COMPACT_INTERVAL_S": 0.5},
     "map growth": {"FIRST_MAP_BYTES": 32 << 10},
     "short steps": {"SLICE_ROWS": 16, "STEP_ROWS": 16, "SYNC_BYTES": 4 << 10},
     "early files": {"YOUNG_SECONDS": 0.1},

@@ -41,7 +41,8 @@ class TransferTrials:
     """The trials share one process, because no damaged page may reach LMDB on the receiver."""
 
     def __init__(self, folder):
-        self._folder, self._copy = folder / "sender", folder / "received.mdb"
+        self._folder, self._copy = folder / "sender", folder / "receiver"
+        self._copy.mkdir()
         self._folder.mkdir()
         self._file, model = self._folder / "data.mdb", memory_store()
         with closing(LmdbStore(str(self._folder), 1, 1)) as store:
@@ -65,7 +66,7 @@ class TransferTrials:
                 pieces[number] = _changed(pieces, number, how, random)
             if not all(is_piece(piece, number) for number, piece in enumerate(pieces)):
                 return "repaired"
-            self._copy.write_bytes(received(size, pieces))
+            (self._copy / "data.mdb").write_bytes(received(size, pieces))
             store = LmdbStore(str(self._copy), 1, 2, copied=True)
         except DAMAGE:
             return "repaired"

@@ -61,7 +61,7 @@ def sysctlbyname(name, value, *_):
 
 class Library(ctypes.CDLL):
     def __getattr__(self, name):
-        if name in ("prctl", "mallopt", "malloc_trim", "sync_file_range", "renameat2"):
+        if name in ("prctl", "mallopt", "malloc_trim", "sync_file_range"):
             raise AttributeError(name)
         return sysctlbyname if name == "sysctlbyname" else super().__getattr__(name)
 

@@ -10,10 +10,7 @@ LOCK_BYTES: Final = 8192
 """The size that LMDB gives the file for its default of 126 readers."""
 
 
-def allocate_lock_file(disk: Disk, path: str, *, is_file: bool = False) -> None:
-    """Give the lock file its space, so that a full disk raises OSError instead. Call it before LMDB opens `path`.
-
-    `is_file` says that the environment is a single file and not a folder.
-    """
-    with closing(disk.open(f"{path}-lock" if is_file else f"{path}/{LOCK_FILE}", create=True)) as file:
+def allocate_lock_file(disk: Disk, path: str) -> None:
+    """Give the lock file its space, so that a full disk raises OSError instead. Call it before LMDB opens `path`."""
+    with closing(disk.open(f"{path}/{LOCK_FILE}", create=True)) as file:
         file.allocate(LOCK_BYTES)

@@ -89,8 +89,8 @@ class Disk(Protocol):
         """Create a folder and its parents; no error if it is there."""
         ...
 
-    def rename(self, source: str, target: str, *, is_unsynced: bool = False) -> None:
-        """Move a file or folder, replacing a file of the target name. A file that `is_unsynced` is not flushed."""
+    def rename(self, source: str, target: str) -> None:
+        """Move a file or folder, replacing a file of the target name."""
         ...
 
     def remove(self, path: str) -> None:

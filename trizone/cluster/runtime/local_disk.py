@@ -12,7 +12,6 @@ from trizone.cluster.system.files import (
     allocate,
     birth_ns,
     mount_id,
-    replace_without_flush,
     sync_data,
     sync_directory,
     uncache,
@@ -118,12 +117,9 @@ class LocalDisk:
             self.before_creating()
         os.makedirs(path, mode=0o700, exist_ok=True)
 
-    def rename(self, source: str, target: str, *, is_unsynced: bool = False) -> None:
-        """Move a file or folder, replacing a file of the target name. A file that `is_unsynced` is not flushed."""
-        if is_unsynced:
-            replace_without_flush(source, target)
-        else:
-            os.replace(source, target)
+    def rename(self, source: str, target: str) -> None:
+        """Move a file or folder, replacing a file of the target name."""
+        os.replace(source, target)
 
     def remove(self, path: str) -> None:
         """Remove a file."""

@@ -20,7 +20,7 @@ _FULL_SYNC: int | None = getattr(fcntl, "F_FULLFSYNC", None)
 _UNSUPPORTED = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY)
 # From linux/fs.h, for 64-bit x86, ARM and RISC-V.
 _FS_IOC_GETFLAGS, _FS_IOC_SETFLAGS, _FS_NOCOW_FL = 0x80086601, 0x40086602, 0x00800000
-_AT_FDCWD, _RENAME_EXCHANGE = -100, 2
+_AT_FDCWD = -100
 # From linux/stat.h.
 _STATX_BTIME, _STATX_BYTES = 0x800, 256
 _STATX_BIRTH = struct.Struct("I76xqI")  # the mask of known fields, and the seconds and nanoseconds of stx_btime
@@ -137,19 +137,6 @@ def uncache(descriptor: int, start: int, end: int) -> None:
     """Have Linux drop a file's clean pages from `start` to `end`, unless they are mapped."""
     if hasattr(os, "posix_fadvise") and start < end:
         os.posix_fadvise(descriptor, start, end - start, os.POSIX_FADV_DONTNEED)
-
-
-def replace_without_flush(source: str, target: str) -> None:
-    """Replace one file by another atomically. If the old one cannot be removed, it may remain as `source`.
-
-    A plain rename would have ext4 send all unsynced pages of `source` to the disk first. An exchange does not.
-    """
-    exchange = c_function("renameat2")
-    if exchange is None or exchange(_AT_FDCWD, os.fsencode(source), _AT_FDCWD, os.fsencode(target), _RENAME_EXCHANGE):
-        os.replace(source, target)  # there is no target, or no support; any other error happens again
-        return
-    with suppress(OSError):
-        os.unlink(source)
 
 
 def large_pipe(size: int) -> tuple[int, int]:

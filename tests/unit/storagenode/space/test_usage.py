@@ -49,7 +49,7 @@ def test_a_folder_is_divided_without_a_rest():
         f"partitions/{SECOND}/data.mdb": 200,
         f"partitions/{STRAY}/data.mdb": 70,
         f"snapshots/{FIRST}-0000000000000009-e.data": 300,
-        f"partitions.staged/{FIRST}.mdb": 50,
+        f"partitions.next/{FIRST}-1-1-1/data.mdb": 50,
         f"trash/{SECOND}.17/data.mdb": 60,
         "log/0000000000000001.segment": 400,
         "log/0000000000000002.spare": 400,

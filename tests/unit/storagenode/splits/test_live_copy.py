@@ -7,7 +7,7 @@ import pytest
 from tests.support.builders.node import LoneNode
 from tests.support.simulated.virtual_loop import run_virtual
 from trizone.cluster.key_range import ALL_KEYS
-from trizone.storagenode.splits.live_copy import STEP_COST_MIN, Destination
+from trizone.storagenode.replicas.replacing.live_copy import STEP_COST_MIN, Destination
 from trizone.storagenode.storage import layout, range_copy
 from trizone.storagenode.storage.store import WriteBatch
 
@@ -16,7 +16,7 @@ from trizone.storagenode.storage.store import WriteBatch
 async def test_a_plain_copy_gets_no_row_of_a_source_that_becomes_encrypted(encrypts, copied):
     node = LoneNode()
     source = node.follower()
-    async with node.splits.copies.open(source, [Destination(30, 32, ALL_KEYS)], [layout.META]) as copy:
+    async with node.assembly.copies.open(source, [Destination(30, 32, ALL_KEYS)], [layout.META]) as copy:
         copy.rows.step()
         (observe,) = source.partition.observers
         observe(WriteBatch(meta={b"a": b"first"}, encrypts=encrypts))
@@ -39,7 +39,7 @@ def test_waiting_for_the_disk_counts_as_a_copys_rest_but_searching_does_not(disk
         source = node.follower()
         source.store.write(WriteBatch(source.store.applied(), meta={b"%d" % number: b"" for number in range(200)}))
         monkeypatch.setattr(source.pages, "fetch", fetch)
-        async with node.splits.copies.open(source, [Destination(30, 32, ALL_KEYS)], [layout.META]) as copy:
+        async with node.assembly.copies.open(source, [Destination(30, 32, ALL_KEYS)], [layout.META]) as copy:
             began = now()
             for _ in range(100):
                 await copy.advance()

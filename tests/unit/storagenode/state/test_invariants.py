@@ -8,8 +8,8 @@ from tests.support.samples.partition import Leader, item
 from tests.support.samples.splits import seal_entry
 from trizone.cluster.key_range import ALL_KEYS, Split
 from trizone.replication.messages import Entry
+from trizone.storagenode.replicas.replacing.live_copy import Destination
 from trizone.storagenode.splits.children import Children
-from trizone.storagenode.splits.live_copy import Destination
 from trizone.storagenode.splits.release import Release
 from trizone.storagenode.splits.sealing import Sealing
 from trizone.storagenode.state import applying
@@ -65,13 +65,13 @@ async def test_a_wrong_seal_is_not_proposed(change, text):
 async def test_children_get_no_incomplete_copy():
     node = LoneNode()
     parent = node.leader()
-    async with node.splits.copies.open(parent, [Destination(30, 32, ALL_KEYS)], [layout.ITEM]) as copy:
+    async with node.assembly.copies.open(parent, [Destination(30, 32, ALL_KEYS)], [layout.ITEM]) as copy:
         with pytest.raises(AssertionError, match="lack rows"):
-            await Children(node.parts, node.registry, node.splits.copies).endow(parent, SEAL, copy)
+            await Children(node.parts, node.registry, node.assembly.copies).endow(parent, SEAL, copy)
 
 
 async def test_a_parent_keeps_its_rows_until_its_children_are_durable():
     node = LoneNode()
-    release = Release(node.parts, node.splits.copies, node.snapshots.copier)
+    release = Release(node.parts, node.assembly.copies, node.snapshots.copier)
     with pytest.raises(AssertionError, match="only durable copy"):
         await release.shrink_store(node.leader())

@@ -26,11 +26,12 @@ def read_all(copy: StoreCopy) -> bytes:
 
 
 def restored(stores: Stores, data: bytes, partition: int = 1, replica: int = 3) -> Store:
-    restoration = stores.restore(partition, replica)
+    generation = stores.stage(partition, replica)
     for at in range(0, len(data), PIECE):
-        restoration.decode(data[at : at + PIECE])()
+        generation.decode(data[at : at + PIECE])()
     store = stores.open(partition, replica)
-    restoration.open()
-    restoration.swap(store)
-    restoration.discard()
+    generation.open()
+    generation.swap(store)
+    generation.discard()
+    store.checkpoints.begin(store.applied())()
     return store

@@ -219,7 +219,7 @@ def test_a_doubted_store_is_read_from_the_disk_although_it_is_in_the_page_cache(
     with closing(stores.open(1, 1)) as store:
         put(store, **{f"{number:04}": bytes(900) for number in range(2000)})
         store.checkpoints.begin()()
-        position, live, path = store.applied().position, store.space().live, store._environment.file
+        position, live, path = store.applied().position, store.space().live, f"{store.folder.path}/data.mdb"
         put(store, later=b"x" * 40)
     evict([path])
     before = _bytes_read_from_disk()

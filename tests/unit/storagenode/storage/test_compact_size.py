@@ -6,15 +6,14 @@ from random import Random
 
 import pytest
 
+from tests.support.builders.stores import scratch_stores
 from tests.support.damage.pages import Pages
 from tests.support.tiers import tiered
 from trizone.cluster.lmdb.meta import newest_state
-from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.dynamo import codec
 from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.storage.compact_size import SAMPLED_LEAVES, compact_bytes
 from trizone.storagenode.storage.large_stores import LargeStores
-from trizone.storagenode.storage.lmdb_restoration import LmdbRestoration
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.store import Applied, WriteBatch
 
@@ -44,17 +43,15 @@ def estimate(store):
         return pinned.compact_bytes(store.conversion())
 
 
-def assert_estimated(store, folder):
+def assert_estimated(store):
     """Compare the estimates of the store and of its compacted copy with the size of the latter."""
-    restoration = LmdbRestoration(
-        LocalDisk(), str(folder), lambda path, copied: LmdbStore(path, 1, 1, copied=copied), str(folder / "new.mdb")
-    )
+    generation = scratch_stores().stage(1, 1)
     with closing(store.copy(packed=True)) as copy:
         while data := copy.read(1 << 20):
-            restoration.decode(data, 1 << 30)()
-    compacted = restoration.open()
+            generation.decode(data, 1 << 30)()
+    compacted = generation.open()
     assert [estimate(store), estimate(compacted)] == pytest.approx([compacted.space().file] * 2, rel=0.1)
-    restoration.discard()
+    generation.discard()
 
 
 @pytest.mark.parametrize("deflates", [False, True])
@@ -64,14 +61,14 @@ def test_the_estimate_is_within_a_tenth_also_if_the_copy_deflates(tmp_path, size
     with closing(LmdbStore(str(tmp_path), 1, 1, large=LargeStores(1, lambda: bool(may_deflate)))) as store:
         fill(store, sizes, 3 << 20)
         may_deflate += [True] * deflates
-        assert_estimated(store, tmp_path)
+        assert_estimated(store)
 
 
 def test_it_is_so_after_deletes_that_thin_out_one_part_of_the_keys(tmp_path):
     with closing(LmdbStore(str(tmp_path), 1, 1)) as store:
         keys = fill(store, (300,), 4 << 20)
         write(store, {key: None for number, key in enumerate(keys[: len(keys) * 2 // 3]) if number % 4})
-        assert_estimated(store, tmp_path)
+        assert_estimated(store)
 
 
 def test_it_reads_few_pages_and_reports_a_damaged_one(tmp_path):

@@ -9,7 +9,7 @@ from tests.support.opaque_rows import opaque_rows  # noqa: F401
 from tests.unit.storagenode.storage.copies import PIECE, fill, read_all, restored, rows
 from tests.unit.storagenode.storage.stores import make_stores
 from trizone.cluster.runtime.imports import without_garbage_collection
-from trizone.storagenode.storage import lmdb_restoration
+from trizone.storagenode.storage import lmdb_generation
 from trizone.storagenode.storage.store import (
     Applied,
     StoreBroken,
@@ -54,15 +54,16 @@ def test_a_restored_store_takes_the_place_of_one_in_use(stores: Stores) -> None:
     fill(store, 0, 10)
     data = read_all(store.copy())
     fill(store, 10, 10)
-    restoration = stores.restore(1, 2)
-    restoration.decode(data)()
-    other = restoration.open()
+    generation = stores.stage(1, 2)
+    generation.decode(data)()
+    other = generation.open()
     fill(other, 20, 10)
-    restoration.swap(store)
-    restoration.discard()
+    generation.swap(store)
+    generation.discard()
     fill(store, 30, 10)
     assert [store.get(b"%06d" % n) is not None for n in (0, 10, 20, 30)] == [True, False, True, True]
     expected = rows(store)
+    store.checkpoints.begin(store.applied())()
     store.close()
     assert rows(stores.open(1, 2)) == expected
 
@@ -81,11 +82,11 @@ def test_a_copy_that_is_cut_short_is_refused(stores: Stores) -> None:
     store = stores.open(1, 2)
     fill(store, 0, 100)
     data = read_all(store.copy())
-    restoration = stores.restore(1, 9)
-    restoration.decode(data[: len(data) // 2 + 3])()
+    generation = stores.stage(1, 9)
+    generation.decode(data[: len(data) // 2 + 3])()
     with pytest.raises(StoreBroken):
-        restoration.open()
-    restoration.discard()
+        generation.open()
+    generation.discard()
     assert stores.open(1, 9).applied() == Applied()
 
 
@@ -93,11 +94,11 @@ def test_a_store_is_no_copy_of_another_partition(tmp_path: Path) -> None:
     stores = make_stores(tmp_path)
     store = stores.open(1, 2)
     fill(store, 0, 10)
-    restoration = stores.restore(7, 9)
-    restoration.decode(read_all(store.copy()))()
+    generation = stores.stage(7, 9)
+    generation.decode(read_all(store.copy()))()
     with pytest.raises(StoreBroken, match="partition 7"):
-        restoration.open()
-    restoration.discard()
+        generation.open()
+    generation.discard()
     assert stores.open(7, 9).applied() == Applied()
 
 
@@ -142,23 +143,23 @@ def test_a_copy_learns_that_its_store_was_closed(tmp_path: Path) -> None:
         copy.read(10)
 
 
-def test_a_restoration_that_is_discarded_during_a_write_leaves_nothing(tmp_path, monkeypatch):
+def test_a_generation_that_is_discarded_during_a_write_leaves_nothing(tmp_path, monkeypatch):
     stores = make_stores(tmp_path)
     fill(store := stores.open(1, 2), 0, 10)
-    data, restoration = read_all(store.copy(packed=True)), stores.restore(1, 3)
-    discarding, allocate = threading.Thread(target=restoration.discard), lmdb_restoration.allocate_lock_file
+    data, generation = read_all(store.copy(packed=True)), stores.stage(1, 3)
+    discarding, allocate = threading.Thread(target=generation.discard), lmdb_generation.allocate_lock_file
 
     def allocate_after_discard(*arguments, **options):
         discarding.start()
         discarding.join(0.1)
         allocate(*arguments, **options)
 
-    monkeypatch.setattr(lmdb_restoration, "allocate_lock_file", allocate_after_discard)
-    (write := restoration.decode(data))()
+    monkeypatch.setattr(lmdb_generation, "allocate_lock_file", allocate_after_discard)
+    (write := generation.decode(data))()
     discarding.join()
     monkeypatch.undo()
-    for late in (write, restoration.open):
+    for late in (write, generation.open):
         with pytest.raises(StoreBroken, match="discarded"):
             late()
-    assert not list(tmp_path.rglob("*restored*"))
+    assert not list(tmp_path.glob("*.staged/*"))
     assert rows(restored(stores, data)) == rows(store)

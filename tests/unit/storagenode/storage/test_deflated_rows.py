@@ -41,6 +41,8 @@ from trizone.storagenode.storage.store import Applied, IndexCount, WriteBatch
 
 ENTRY = layout.index_key(1, b"a")
 ITEMS = {layout.ITEM + b"a", layout.ITEM + b"b", layout.LOCAL_INDEX + ENTRY}
+HALF = ALL_KEYS.cut(b"\xff" * 16)[0]
+"""Has all the keys. Unlike a copy of the whole range, one into this counts its items."""
 SHRINKING = {*ITEMS, layout.change_key(1)}
 
 
@@ -73,7 +75,7 @@ class Node:
 
     def restored(self, store):
         """Return a store that is built from a packed copy."""
-        restoration = self.stores.restore(1, 2)
+        restoration = self.stores.stage(1, 2)
         self._closed.callback(restoration.discard)
         with closing(store.copy(packed=True)) as copy:
             restoration.decode(copy.read(1 << 24))()
@@ -248,7 +250,7 @@ def test_a_range_copy_of_a_large_store_deflates_from_its_first_row(node, encrypt
     target = node.open(2)
     target.is_large = True
     target.write(WriteBatch(encrypts=encrypts))
-    copy = RangeCopy(source, [Target(target, ALL_KEYS)], [layout.ITEM, layout.CHANGE])
+    copy = RangeCopy(source, [Target(target, HALF)], [layout.ITEM, layout.CHANGE])
     while not copy.complete:
         copy.step()
     assert deflated_keys(target) == SHRINKING - {layout.LOCAL_INDEX + ENTRY}
@@ -256,7 +258,7 @@ def test_a_range_copy_of_a_large_store_deflates_from_its_first_row(node, encrypt
 
 
 def range_copy(source, target):
-    copy = RangeCopy(source, [Target(target, ALL_KEYS)], layout.VERSIONS)
+    copy = RangeCopy(source, [Target(target, HALF)], layout.VERSIONS)
     while not copy.complete:
         copy.step()
     copy.verify()

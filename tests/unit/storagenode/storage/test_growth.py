@@ -90,7 +90,8 @@ def test_a_copy_survives_while_the_file_triples(store, tmp_path):
     copy = store.copy()
     with without_deadlock(copy):
         add_mebibytes(store, 60)
-    (tmp_path / "copy").write_bytes(read_all(copy))
+    (tmp_path / "copy").mkdir()
+    (tmp_path / "copy/data.mdb").write_bytes(read_all(copy))
     with closing(LmdbStore(str(tmp_path / "copy"), 1, 3, copied=True, map_bytes=MIB)) as restored:
         assert count_intact(restored.scan(b"", b"")) == 30
 

@@ -1,5 +1,6 @@
 """A store's halves under other partition ids, and the choice of the cut between them."""
 
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
@@ -95,6 +96,7 @@ def test_a_staged_half_opens_as_another_partition(tmp_path):
     copied(parent.store, [staged.open_empty(), memory_store()])
     staged.swap(child)
     staged.discard()
+    child.checkpoints.begin()()
     child.close()
     child = stores.open(20, 21)
     expected = list(parent.store.scan(b"", MIDDLE))
@@ -103,22 +105,10 @@ def test_a_staged_half_opens_as_another_partition(tmp_path):
     child.close()
 
 
-def test_a_growing_store_does_not_preallocate_in_the_next_file_of_its_former_name(tmp_path):
-    stores = LmdbStores(LocalDisk(), f"{tmp_path}/partitions", f"{tmp_path}/trash", time.time)
-    store, first = stores.open(1, 2), stores.restore(1, 2)
-    first.open_empty()
-    first.swap(store)
-    first.discard()
-    second = stores.restore(1, 2)
-    for name in (b"a", b"b"):
-        store.write(WriteBatch(meta={name: bytes(2 << 20)}))
-    assert next(tmp_path.rglob("*restored.mdb")).stat().st_size == 0
-    second.discard()
-    store.close()
-
-
 def test_a_store_opens_while_other_threads_close_deleted_ones_whose_inodes_it_may_get(tmp_path):
     stores = LmdbStores(LocalDisk(), f"{tmp_path}/partitions", f"{tmp_path}/trash", time.time)
+
+    deleting = threading.Lock()
 
     def replace_often(partition):
         with closing(stores.open(partition, 1)) as store:
@@ -127,6 +117,9 @@ def test_a_store_opens_while_other_threads_close_deleted_ones_whose_inodes_it_ma
                 staged.open_empty().write(WriteBatch(meta={b"number": bytes([number])}))
                 staged.swap(store)
                 staged.discard()
+                store.checkpoints.begin()()
+                with deleting:
+                    stores.delete_unused()
             return store.meta(b"number")
 
     with ThreadPoolExecutor(4) as threads:

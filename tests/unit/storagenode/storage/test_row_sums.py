@@ -86,7 +86,7 @@ def test_a_walk_ends_with_the_store_that_it_was_of(stores: Stores) -> None:
     write(store, (b"a", b"1"))
     begun = store.begin_walk()
     look = store.walk_slice(begun, 10)
-    restoration = stores.restore(1, 2)
+    restoration = stores.stage(1, 2)
     restoration.open_empty()
     restoration.swap(store)
     restoration.discard()

@@ -11,6 +11,7 @@ from trizone.cluster.runtime.local_disk import LocalDisk, LocalFile
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.single_pages import ROOM_BYTES, RoomAhead, write_pages
 from trizone.storagenode.storage.store import Applied, Store, WriteBatch
+from trizone.storagenode.storage.store_folder import StoreFolder
 
 PAGE = mmap.PAGESIZE
 on_linux = pytest.mark.skipif(not hasattr(os, "posix_fadvise"), reason="only Linux has large folios")
@@ -74,18 +75,18 @@ def test_a_store_grows_into_room_and_keeps_all_that_was_written(tmp_path: Path, 
 
 @on_linux
 def test_room_is_made_in_a_file_that_was_renamed_and_never_shortens_it(tmp_path: Path) -> None:
-    path = tmp_path / "file"
-    path.write_bytes(b"tree" * (ROOM_BYTES // 4))
-    room = RoomAhead(str(path))
+    (first := tmp_path / "first").mkdir()
+    (first / "data.mdb").write_bytes(b"tree" * (ROOM_BYTES // 4))
+    room = RoomAhead(StoreFolder(str(first)))
     room.keep(ROOM_BYTES)
-    path.rename(tmp_path / "renamed")
+    first.rename(tmp_path / "renamed")
     room.keep(2 * ROOM_BYTES)
     room.close()
-    content = (tmp_path / "renamed").read_bytes()
-    assert (tmp_path / "renamed").stat().st_blocks * 512 < 2 * ROOM_BYTES, "the room takes no space"
+    content = (tmp_path / "renamed/data.mdb").read_bytes()
+    assert (tmp_path / "renamed/data.mdb").stat().st_blocks * 512 < 2 * ROOM_BYTES, "the room takes no space"
     assert content == b"tree" * (ROOM_BYTES // 4) + bytes(2 * ROOM_BYTES)
-    room = RoomAhead(str(tmp_path / "renamed"))
+    room = RoomAhead(StoreFolder(str(tmp_path / "renamed")))
     room.keep(ROOM_BYTES // 2)
     room.close()
-    assert (tmp_path / "renamed").read_bytes() == content
-    RoomAhead(str(tmp_path / "missing")).keep(ROOM_BYTES)
+    assert (tmp_path / "renamed/data.mdb").read_bytes() == content
+    RoomAhead(StoreFolder(str(tmp_path / "missing"))).keep(ROOM_BYTES)

@@ -232,7 +232,7 @@ def test_lmdb_costs_a_snapshot_only_if_it_reports_damage(folder, stores, tmp_pat
         with _lmdb_errors():
             lmdb.open(str(tmp_path if is_damage else tmp_path / "missing"), create=False)
 
-    stores.restore = restore
+    stores.stage = restore
     with nullcontext() if is_damage else pytest.raises(StoreBroken):
         recover(folder, stores, 0)
     assert (folder.newest(PARTITION, REPLICA) is None) == is_damage

@@ -59,13 +59,13 @@ def test_a_closed_one_creates_no_files(stores):
     assert not stores.exists(1, 2)
 
 
-@pytest.mark.parametrize("start", ["restore", "stage"])
-def test_another_store_takes_its_place(stores, start):
-    store, restoration = stores.begin(1, 2), getattr(stores, start)(1, 2)
+def test_another_store_takes_its_place(stores):
+    store, generation = stores.begin(1, 2), stores.stage(1, 2)
     put(store, old=b"1")
-    put(restoration.open_empty(), new=b"2")
-    restoration.swap(store)
-    restoration.discard()
+    put(generation.open_empty(), new=b"2")
+    generation.swap(store)
+    generation.discard()
+    store.checkpoints.begin()()
     store.close()
     again = stores.open(1, 2)
     assert keys(again) == [b"new"]

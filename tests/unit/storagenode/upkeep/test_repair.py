@@ -10,7 +10,7 @@ from tests.support.simulated.virtual_time import in_virtual_time
 from trizone.cluster.wire import replication_pb2
 from trizone.storagenode.core.log_errors import LogUnreadable
 from trizone.storagenode.replicas.health import WHOLE, Damage
-from trizone.storagenode.storage.lmdb_restoration import LmdbRestoration
+from trizone.storagenode.storage.lmdb_generation import LmdbGeneration
 from trizone.storagenode.storage.lmdb_store import memory_store
 from trizone.storagenode.upkeep.repair import RETRY_INTERVAL_S, UNREADABLE_TIMEOUT_S
 
@@ -83,8 +83,8 @@ async def test_a_state_that_the_log_does_not_go_on_from_any_more_is_not_used(pee
     """The log was trimmed while the state was made, and the node would have ended."""
     node, hosted = node_with_follower(peers)
     discarded = []
-    monkeypatch.setattr(LmdbRestoration, "open_empty", lambda _: hosted.replica.snapshots.trimmed(3) or memory_store())
-    monkeypatch.setattr(LmdbRestoration, "discard", lambda _: discarded.append(list(peers.asked)))
+    monkeypatch.setattr(LmdbGeneration, "open_empty", lambda _: hosted.replica.snapshots.trimmed(3) or memory_store())
+    monkeypatch.setattr(LmdbGeneration, "discard", lambda _: discarded.append(list(peers.asked)))
     node.upkeep.repairs.damaged(hosted, Damage.STORE, "rows are lost")
     await node.run_for(RETRY_INTERVAL_S / 2)
     assert discarded == [[]], "it is discarded before the peers are asked"

@@ -113,7 +113,7 @@ def only_copy(data, partition, position):
     with closing(stores.open(partition, 11)) as store:
         store.write(WriteBatch(Applied(position, 4)))
         store.checkpoints.is_relied_on = True
-        store.checkpoints.begin(position)()
+        store.checkpoints.begin(store.applied())()
     return stores
 
 

@@ -48,11 +48,11 @@ def follower():
 def start_copy(node, hosted, cause, build_s=0):
     async def build():
         stores, ids = node.parts.stores, (hosted.partition_id, hosted.replica.replica)
-        restoration = stores.stage(*ids) if cause is Cause.CHILD else stores.restore(*ids)
+        generation = stores.stage(*ids)
         with closing(hosted.store.copy()) as copy:
-            restoration.decode(copy.read(1 << 20))()
+            generation.decode(copy.read(1 << 20))()
         await asyncio.sleep(build_s)
-        return Staged(restoration, restoration.open())
+        return Staged(generation, generation.open())
 
     return asyncio.create_task(node.parts.replacer.replace(hosted, Replacement(cause, build, lambda: True)))
 

@@ -1,28 +1,35 @@
 """Copies a replica's rows into staged stores while the replica keeps applying its log.
 
-A *staged* store is a new one that no replica uses yet. A split fills two, one for each half of the keys. Encrypting a
-store, or shrinking it after a split, fills one. Existing rows are copied in steps, and the replica's new writes are
+A *staged* store is a new generation that no replica uses yet. A split fills two, one for each half of the keys.
+Compacting or encrypting a store, or shrinking it after a split, fills one.
+Existing rows are copied in steps, and the replica's new writes are
 *mirrored* into the copy meanwhile.
 
-A caller enters `LiveCopies.open`, calls `advance` until `rows.complete`, and then calls `finish` for each store that it
+`LiveCopies.rewrite` replaces a store by a copy of all its rows. Any other caller
+enters `LiveCopies.open`, calls `advance` until `rows.complete`, and then calls `finish` for each store that it
 wants to put in place. Two limits slow the steps: `pace` in bytes per second, and `share` as a part of the node's time.
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from contextlib import asynccontextmanager, suppress
 from functools import partial
 from typing import Final, NamedTuple
 
-from trizone.cluster.key_range import KeyRange
+from trizone.cluster.key_range import ALL_KEYS, KeyRange
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.pace import Pace, TimeShare
+from trizone.storagenode.core.load_level import NodeJob
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.replacing.causes import Cause
+from trizone.storagenode.replicas.replacing.replacer import NoRoom, Replacement, has_room
 from trizone.storagenode.replicas.states import StorePurpose
+from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.paging.fetcher import FetchPurpose
 from trizone.storagenode.storage.paging.probe import Forecast
 from trizone.storagenode.storage.range_copy import STEP_BYTES, RangeCopy, Target
-from trizone.storagenode.storage.store import Restoration, Staged, StoreError, Stores, WriteBatch
+from trizone.storagenode.storage.store import Generation, Staged, StoreError, WriteBatch
 
 SYNC_BYTES: Final = 8 << 20
 """Bytes between two syncs. Many unsynced pages would delay the log's flushes."""
@@ -148,17 +155,35 @@ class LiveCopy:
 class LiveCopies:
     """Starts the live copies of a node."""
 
-    def __init__(self, stores: Stores, executor: BlockingExecutor, pace: Pace, share: TimeShare) -> None:
-        self._stores = stores
-        self._executor = executor
+    def __init__(self, parts: NodeParts, pace: Pace) -> None:
+        self._stores, self._space, self._replacer = parts.stores, parts.space, parts.replacer
+        self._executor = parts.executor
         self._pace = pace
-        self._share = share
+        self._share = parts.level.shares[NodeJob.LIVE_COPIES]
+        self._rewriting = asyncio.Lock()  # a node keeps room for one at a time
         self._encrypts: dict[tuple[int, int], bool] = {}  # by the partition and replica of each staged store
 
     @property
     def has_plain(self) -> bool:
         """Whether a staged store is not encrypted."""
         return not all(self._encrypts.values())
+
+    async def rewrite(self, hosted: HostedReplica, cause: Cause, is_wanted: Callable[[], bool]) -> bool:
+        """Copy all rows into a new generation, and swap it in. Return False once that is not wanted any more.
+
+        Raises NoRoom, SourceReplaced, SourceDamaged, HalfReplaced, and the disk's OSError or StoreError.
+        """
+        async with self._rewriting:
+            if not (hosted.allows(StorePurpose.COPY) and is_wanted()):
+                return False
+            if not has_room(self._space, cause, hosted.store.space().live):
+                raise NoRoom("the disk has no space for a copy")
+            destination = Destination(hosted.partition_id, hosted.replica.replica, ALL_KEYS)
+            async with self.open(hosted, [destination], layout.VERSIONS, encrypts=cause is Cause.ENCRYPTION) as copy:
+                while not copy.rows.complete and is_wanted():
+                    await copy.advance()
+                replacement = Replacement(cause, partial(_finish_whole, hosted, copy), is_wanted)
+                return copy.rows.complete and await self._replacer.replace(hosted, replacement)
 
     @asynccontextmanager
     async def open(
@@ -178,18 +203,17 @@ class LiveCopies:
         if not self._encrypts.keys().isdisjoint(ids):
             raise SourceReplaced("another copy is about to replace the store")
         self._encrypts.update(dict.fromkeys(ids, encrypts))
-        restorations: list[Restoration] = []
+        generations: list[Generation] = []
 
         def stage() -> list[Staged]:
-            restorations.extend(self._stores.stage(each.partition, each.replica) for each in destinations)
-            return [Staged(restoration, restoration.open_empty()) for restoration in restorations]
+            generations.extend(self._stores.stage(each.partition, each.replica) for each in destinations)
+            return [Staged(generation, generation.open_empty()) for generation in generations]
 
         def discard() -> None:
             """Pop and discard until none is left. After a cancellation, two threads may run this at once."""
             with suppress(IndexError):
                 while True:
-                    with suppress(OSError):  # the next start deletes the files
-                        restorations.pop().discard()
+                    generations.pop().discard()
 
         try:
             try:
@@ -216,3 +240,11 @@ class LiveCopies:
             discard()  # after a cancellation
             for each_id in ids:
                 del self._encrypts[each_id]
+
+
+async def _finish_whole(hosted: HostedReplica, copy: LiveCopy) -> Staged:
+    """Verify the copy, and give it the store's position and any record that a split has deleted its items."""
+    copy.check()
+    copy.rows.verify()
+    released = {layout.RELEASED_KEY: hosted.store.row(layout.RELEASED_KEY)}
+    return copy.finish(WriteBatch(hosted.store.applied(), rows=released))
