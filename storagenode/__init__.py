@@ -16,7 +16,8 @@ The folders are layers, listed here from the lowest. Each imports only those bef
 - `space/`: disk space.
 - `replicas/`: Raft, connected to timers, peers and the log.
 - `impairment/`: the detection that this node works badly.
-- `snapshots/`: taking, sending and installing snapshots.
+- `snapshots/`: taking snapshots, and trimming the log.
+- `transfer/`: sending a store to a peer, and installing it.
 - `splits/`: splitting partitions.
 - `upkeep/`: time to live, scrubbing, repair and other maintenance.
 - `feeds/`: the delivery of changes to indexes, other regions and the archive.

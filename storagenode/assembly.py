@@ -31,9 +31,10 @@ from trizone.storagenode.replicas.replacing.live_copy import LiveCopies
 from trizone.storagenode.seams import Seams
 from trizone.storagenode.serving.assembly import Serving
 from trizone.storagenode.snapshots.snapshots import Snapshots
-from trizone.storagenode.snapshots.source import METHOD as SNAPSHOT_METHOD
 from trizone.storagenode.splits.participants import METHOD as SPLIT_METHOD
 from trizone.storagenode.splits.splits import Splits
+from trizone.storagenode.transfer.calls import METHOD as SNAPSHOT_METHOD
+from trizone.storagenode.transfer.transfers import Transfers
 from trizone.storagenode.upkeep.disk_meter import DiskMeter
 from trizone.storagenode.upkeep.encrypting import Encrypting
 from trizone.storagenode.upkeep.load_checks import LoadChecks
@@ -58,7 +59,7 @@ class Assembly:
         self._build_background(parts, seams)
         indexes, room, has_ring = self.feeds.indexes, self.impairment.room, seams.ring is not None
         self.control = Control(
-            parts, transport, catalog, place, indexes, self.snapshots, room, seams.cpu, has_key_service=has_ring
+            parts, transport, catalog, place, indexes, self.transfers, room, seams.cpu, has_key_service=has_ring
         )
         self.loops += [*self.control.loops, partial(parts.health_file.run, seams.executor)]
         self._build_registry(parts, seams, catalog)
@@ -67,7 +68,7 @@ class Assembly:
         self.unary = self.endpoints.unary | {
             DISK_USE_METHOD: self.disk_meter.serve,
             NODE_PROBE: self.impairment.monitor.link_survey.serve,
-            SNAPSHOT_METHOD: self.snapshots.source.serve,
+            SNAPSHOT_METHOD: self.transfers.sender.serve,
             SPLIT_METHOD: self.splits.participants.serve,
             SUMS_METHOD: self.upkeep.scrub.serve,
             VERIFY_METHOD: self.load_checks.serve,
@@ -78,11 +79,19 @@ class Assembly:
         catalog = PushedCatalog(parts.topology)
         self.calls = RequestExecutor(parts.transport, catalog, clock, settings.cluster_id, name=settings.name)
         self.snapshots = Snapshots(parts)
-        self.copies = LiveCopies(parts, self.snapshots.copier.pace)
+        self.transfers = Transfers(parts, self.snapshots)
+        self.copies = LiveCopies(parts, self.snapshots.pace)
         shard_seconds = settings.stream_shard_seconds
         rollover = ShardRollover(clock, parts.replicas.__iter__, shard_seconds, settings.stream_retention)
         self.upkeep = NodeUpkeep(
-            parts, self.snapshots, self.copies, self.calls, seams.disk, seams.checkpoints, rollover.before_write
+            parts,
+            self.snapshots,
+            self.transfers,
+            self.copies,
+            self.calls,
+            seams.disk,
+            seams.checkpoints,
+            rollover.before_write,
         )
         self.load_checks = LoadChecks(parts)
         self.disk_meter = DiskMeter(parts, seams.list_sizes)
@@ -97,6 +106,7 @@ class Assembly:
         self.loops += [
             self.encrypting.run,
             *self.snapshots.loops,
+            *self.transfers.loops,
             partial(parts.space.run, parts.executor, lambda: parts.log.new_segment_bytes),
             *self.upkeep.loops,
             self.feeds.run,
@@ -105,7 +115,7 @@ class Assembly:
     def _build_registry(self, parts: NodeParts, seams: Seams, catalog: LocalCatalog) -> None:
         settings, readers, session = parts.settings, self.feeds.loop, self.control.session
         self.events: NodeEvents = NodeEvents(
-            parts, self.replication, self.control, readers, self.snapshots, self.splits, self.upkeep
+            parts, self.replication, self.control, readers, self.snapshots, self.transfers, self.splits, self.upkeep
         )
         saving = seams.log_executor if settings.ephemeral else seams.executor  # without syncs, it needs no thread
         writer = CatalogWriter(seams.disk, settings.data, parts.space, saving, parts.clock)

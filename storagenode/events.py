@@ -25,6 +25,7 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.thrifty import ThriftySending
 from trizone.storagenode.snapshots.snapshots import Snapshots
 from trizone.storagenode.splits.splits import Splits
+from trizone.storagenode.transfer.transfers import Transfers
 from trizone.storagenode.upkeep.upkeep import NodeUpkeep
 
 
@@ -38,6 +39,7 @@ class NodeEvents:
         control: Control,
         readers: ReaderLoop,
         snapshots: Snapshots,
+        transfers: Transfers,
         splits: Splits,
         upkeep: NodeUpkeep,
     ) -> None:
@@ -48,7 +50,7 @@ class NodeEvents:
         self._reports = control.reports.replicas
         self._session = control.session
         self._readers = readers
-        self._installer = snapshots.installer
+        self._installer = transfers.installer
         self._slowest = snapshots.slowest
         self._repairs = upkeep.repairs
         self._participants = splits.participants

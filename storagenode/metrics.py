@@ -74,11 +74,11 @@ class StorageNodeMetrics(Collector):
         yield from paging_metrics(node)
         yield _counter("snapshots_taken", "Snapshots taken.", node.snapshots.copier.taken)
         yield _counter(
-            "snapshots_installed", "Replicas brought back by a snapshot.", node.snapshots.installer.installed
+            "snapshots_installed", "Replicas brought back by a snapshot.", node.transfers.installer.installed
         )
-        yield _counter("snapshot_sent_bytes", "Bytes of snapshots sent to followers.", node.snapshots.source.sent_bytes)
+        yield _counter("snapshot_sent_bytes", "Bytes of snapshots sent to followers.", node.transfers.sender.sent_bytes)
         yield _counter(
-            "snapshot_received_bytes", "Bytes of snapshots from leaders.", node.snapshots.installer.fetched_bytes
+            "snapshot_received_bytes", "Bytes of snapshots from leaders.", node.transfers.installer.fetched_bytes
         )
         scrub = node.upkeep.scrub
         yield _gauge(

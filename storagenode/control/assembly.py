@@ -12,7 +12,7 @@ from trizone.storagenode.core.local_catalog import LocalCatalog
 from trizone.storagenode.feeds.propagation import Propagation
 from trizone.storagenode.impairment.room import RecoveryRoom
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.snapshots.snapshots import Snapshots
+from trizone.storagenode.transfer.transfers import Transfers
 
 
 class Control:
@@ -25,7 +25,7 @@ class Control:
         catalog: LocalCatalog,
         place: Callable[[], NodePlace],
         indexes: Propagation,
-        snapshots: Snapshots,
+        transfers: Transfers,
         room: RecoveryRoom,
         cpu: Callable[[], CpuUse],
         *,
@@ -42,7 +42,7 @@ class Control:
             lambda: parts.plain.is_gone,
             has_key_service=has_key_service,
             flush_counts=parts.attester.roll_call.flush_counts,
-            copies=snapshots.installer.copies,
+            copies=transfers.installer.copies,
             room=room.report,
         )
         self.session = AdminSession(

@@ -87,7 +87,7 @@ class Pressure:
     def successors_for_log(self, hosted: HostedReplica) -> list[int]:
         """Return the successors of a leader whose log is near its bound: only healthy ones, which do not hand it back.
 
-        It stays while a follower fetches its state, since no other replica keeps the entries after that.
+        It stays while a follower fetches its state, since a follower with so full a log keeps nothing for that.
         """
         if hosted.replica.sending.installing_peers:
             return []

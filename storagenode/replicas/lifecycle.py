@@ -5,6 +5,7 @@ applying them: it lacks its table's encryption keys, or an unforeseen error has 
 replica's states anew, and `states.py` says what they allow.
 """
 
+import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
@@ -67,6 +68,8 @@ class StoreLifecycle:
         self.unverified_copies: WeakSet[object] = WeakSet()
         """Jobs that have read the store and have yet to verify it. Until then, no compaction may replace its file."""
         self.store_state = StoreState()
+        self.turn = asyncio.Lock()
+        """Held for `replacing_store`."""
         self.swaps = 0  # how often the store has got another file
         self.own_states = self._derive_states()
         """The states that only these transitions change."""

@@ -41,7 +41,7 @@ class PinBound:
         """Whether the growth was near the allowance at the last `check`."""
         self.holds = False
         """Whether it had reached the allowance."""
-        self.is_closed = False
+        self.is_closed = self._gathers = False
         self._parts, self._queue = parts, hosted.applying
         self._limit_bytes = limit_bytes
         self._done_share, self._advanced_at = (0.0, parts.clock.boottime()) if is_gradual else (1.0, inf)
@@ -57,28 +57,29 @@ class PinBound:
         space = self._parts.space
         spare = 0 if space.short else max(0, space.free - self._parts.settings.disk_reserve_bytes)
         limit = min(self._limit_bytes, max((spare + grown_bytes) // 2, ROOM_BYTES_MIN))
-        if self._parts.clock.boottime() - self._advanced_at >= STALLED_S:
-            self._slow(hurries=False, holds=False)
-            return grown_bytes < limit
         allowance = limit * (FIRST_SHARE + (1 - FIRST_SHARE) * self._done_share)
-        self._slow(hurries=grown_bytes >= NEAR_SHARE * allowance, holds=grown_bytes >= allowance)
+        self.hurries = grown_bytes >= NEAR_SHARE * allowance  # also if stalled: it may be waiting for a rate limit
+        if self._parts.clock.boottime() - self._advanced_at >= STALLED_S:
+            self._slow(gathers=False, holds=False)
+            return grown_bytes < limit
+        self._slow(gathers=self.hurries, holds=grown_bytes >= allowance)
         return True
 
     def close(self) -> None:
         """Let the store commit as often as it likes."""
-        self.is_closed = True
-        self._slow(hurries=False, holds=False)
+        self.is_closed, self.hurries = True, False
+        self._slow(gathers=False, holds=False)
 
-    def _slow(self, *, hurries: bool, holds: bool) -> None:
-        if hurries != self.hurries:
-            self._queue.gatherers += 1 if hurries else -1
-            (self._queue.mirrors.append if hurries else self._queue.mirrors.remove)(self._admit)
-        self.hurries, self.holds = hurries, holds
+    def _slow(self, *, gathers: bool, holds: bool) -> None:
+        if gathers != self._gathers:
+            self._queue.gatherers += 1 if gathers else -1
+            (self._queue.mirrors.append if gathers else self._queue.mirrors.remove)(self._admit)
+        self._gathers, self.holds = gathers, holds
 
     async def _admit(self, _batch: WriteBatch) -> None:
         """Let the held entries pass together, at the next tick at which the allowance is not used up."""
         queue, clock = self._queue, self._parts.clock
-        while queue.held and (self.holds or (self.hurries and queue.held[0].position > self._passes_to)):
+        while queue.held and (self.holds or (self._gathers and queue.held[0].position > self._passes_to)):
             await asyncio.sleep(GATHER_S - (0 if self.holds else clock.boottime() % GATHER_S))
             self._passes_to = queue.held[-1].position if queue.held else 0
 

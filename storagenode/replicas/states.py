@@ -63,8 +63,8 @@ class StorePurpose(StrEnum):
     """Save space that nobody waits for, by a verified snapshot or a new file."""
     SNAPSHOT = auto()
     """Take a snapshot, so that the log can be trimmed."""
-    INTACT_SNAPSHOT = auto()
-    """Take a snapshot without damaged rows, for a peer or in place of a doubted one."""
+    SEND = auto()
+    """Send its file to a peer."""
     VERIFY_SNAPSHOT = auto()
     """Verify the rows of a snapshot that has begun."""
     CHECKPOINT = auto()
@@ -92,7 +92,7 @@ FORBIDDEN_BY: Final[dict[StorePurpose, frozenset[ReplicaState]]] = {
     StorePurpose.COMPACT: _NO_ROWS | {_State.FETCHING, _State.LOCKED, _State.DAMAGED},
     # Locked replicas and those beyond repair take snapshots too, or they would pin the node's log.
     StorePurpose.SNAPSHOT: _NO_ROWS | {_State.FETCHING, _State.WORSE_THAN_SNAPSHOT},
-    StorePurpose.INTACT_SNAPSHOT: _NO_ROWS | {_State.FETCHING, _State.BAD_ROWS},
+    StorePurpose.SEND: _NO_ROWS | {_State.FETCHING, _State.BAD_ROWS},
     # A snapshot that has begun is kept even if the replica starts to fetch another, so it must still be verified.
     StorePurpose.VERIFY_SNAPSHOT: _GONE | {_State.LOCKED, _State.BAD_ROWS},
     StorePurpose.CHECKPOINT: _GONE | {_State.DAMAGED},

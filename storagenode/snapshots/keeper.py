@@ -70,10 +70,9 @@ class SnapshotKeeper:
         self._grown_at: dict[int, tuple[int, float]] = parts.replicas.notes()  # its last position, and since when
         self._carrier = EntryCarrier(parts, trimmer.trim)
         self._was_asked = asyncio.Event()
-        self._taken = asyncio.Event()
 
     def want(self, hosted: HostedReplica) -> None:
-        """Request a newer snapshot of this replica, as when a follower needs one. It is the next one to be taken."""
+        """Request a newer snapshot of this replica. It is the next one to be taken."""
         if not hosted.dropped and hosted.partition_id not in self._wanted:
             self._wanted[hosted.partition_id] = None
             self._was_asked.set()
@@ -82,16 +81,6 @@ class SnapshotKeeper:
         """Request a newer durable state of this replica, which replaces its snapshots. A large one needs no request."""
         if not self._bases.releases_log(hosted):
             self.want(hosted)
-
-    def is_wanted(self, hosted: HostedReplica) -> bool:
-        """Return whether a requested snapshot has yet to be taken or to fail."""
-        return hosted.partition_id in self._wanted
-
-    async def wait_for(self, hosted: HostedReplica, timeout_s: float) -> None:
-        """Wait until the replica's requested snapshot is taken or has failed, or the time is up."""
-        end = self._clock.boottime() + timeout_s
-        while self.is_wanted(hosted) and await wait_at_most(self._taken, end - self._clock.boottime()):
-            pass
 
     async def run(self) -> None:
         """Take snapshots and trim the log until cancelled. Raises StoreBroken if a store cannot be synced."""
@@ -123,9 +112,7 @@ class SnapshotKeeper:
 
     async def _take(self, hosted: HostedReplica) -> None:
         taken = await self._copier.take(hosted)
-        self._wanted.pop(hosted.partition_id, None)  # a follower that needs a newer one asks again
-        self._taken.set()  # wakes the present callers of `wait_for`; later ones wait on the new event
-        self._taken = asyncio.Event()
+        self._wanted.pop(hosted.partition_id, None)
         if not hosted.dropped and (not taken or self._lacks_snapshot(hosted)):
             self._retry_at[hosted.partition_id] = self._clock.boottime() + RETRY_INTERVAL_S
 
@@ -139,7 +126,7 @@ class SnapshotKeeper:
                 self._slowest.watch(hosted)
             self._bases.notice(hosted)
             live = hosted.store.space().live if self._is_sound(hosted, now) else 0
-            hosted.replica.sending.starts_with_snapshot = SNAPSHOT_START_BYTES < live < self._space.free // 2
+            hosted.replica.sending.starts_with_snapshot = live > SNAPSHOT_START_BYTES
             stored_bytes += live
         self._log.note_stored_bytes(stored_bytes)
 
@@ -200,7 +187,7 @@ class SnapshotKeeper:
         return blockers[0] if blockers else None
 
     def _may_try(self, partition: int, now: float) -> bool:
-        """Return whether the retry delay has passed. It is shorter if a follower waits or the log is nearly full."""
+        """Return whether the retry delay has passed. It is shorter if it was requested or the log is nearly full."""
         is_urgent = partition in self._wanted or self._trimmer.is_urgent()
         sooner = RETRY_INTERVAL_S - URGENT_RETRY_INTERVAL_S if is_urgent else 0.0
         return self._retry_at.get(partition, now) - sooner <= now

@@ -1,4 +1,4 @@
-"""Assembles the parts that take, send and install snapshots, and trim the log."""
+"""Assembles the parts that take snapshots and trim the log."""
 
 from trizone.cluster.runtime.pace import Pace
 from trizone.cluster.settings import DEFAULT_SNAPSHOT_BYTES_PER_SECOND
@@ -6,10 +6,8 @@ from trizone.storagenode.core.load_level import NodeJob
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.snapshots.bases import CheckpointBases
 from trizone.storagenode.snapshots.copier import SnapshotCopier
-from trizone.storagenode.snapshots.installer import Installer
 from trizone.storagenode.snapshots.keeper import SnapshotKeeper
 from trizone.storagenode.snapshots.slowest import SlowestReplicas
-from trizone.storagenode.snapshots.source import SnapshotSource
 from trizone.storagenode.snapshots.trimmer import LogTrimmer
 
 
@@ -22,7 +20,7 @@ class Snapshots:
     def __init__(self, parts: NodeParts) -> None:
         self.trimmer = LogTrimmer(parts)
         rate = parts.settings.snapshot_bytes_per_second
-        pace = Pace(
+        self.pace = Pace(
             rate,
             parts.clock,
             lambda: parts.level.slows(NodeJob.SNAPSHOTS),
@@ -31,9 +29,7 @@ class Snapshots:
             limits_idle=rate != DEFAULT_SNAPSHOT_BYTES_PER_SECOND,
         )
         bases = CheckpointBases(parts, self.trimmer)
-        self.copier = SnapshotCopier(parts, pace, bases)
+        self.copier = SnapshotCopier(parts, self.pace, bases)
         self.slowest = SlowestReplicas(parts)
         self.keeper = SnapshotKeeper(parts, self.copier, self.trimmer, self.slowest)
-        self.source = SnapshotSource(parts, self.copier, self.trimmer, self.keeper)
-        self.installer = Installer(parts, self.copier)
-        self.loops = [self.keeper.run, self.source.run, bases.run]
+        self.loops = [self.keeper.run, bases.run]

@@ -1,7 +1,7 @@
 """Trims the node's log: deletes the oldest segments once nothing needs them, by the rules in `trimming`.
 
-`keeper` calls it periodically and after each snapshot. `source` pins the entries that follow a snapshot while a
-follower fetches it. The flusher does the deletion, between two flushes.
+`keeper` calls it periodically and after each snapshot. Its `leases` keep the entries that follow a file while a
+peer fetches it. The flusher does the deletion, between two flushes.
 
 The fuller the log, the less is kept. `KEEP_FOR_ALL` and `KEEP_FOR_LIVE` are the shares of its bound up to which entries
 stay for all followers and for live ones. A *log replica* votes and stores the log, but has no items.
@@ -16,14 +16,8 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.peers import is_live
 from trizone.storagenode.replicas.states import StorePurpose
-from trizone.storagenode.snapshots.trimming import (
-    KEEP_FOR_ALL,
-    KEEP_FOR_LIVE,
-    SegmentAges,
-    SentSnapshot,
-    adapted_bound,
-    first_needed,
-)
+from trizone.storagenode.snapshots.leases import LogLeases
+from trizone.storagenode.snapshots.trimming import KEEP_FOR_ALL, KEEP_FOR_LIVE, SegmentAges, adapted_bound, first_needed
 from trizone.storagenode.space.growth import COPIES
 from trizone.storagenode.storage.custody import is_relied_on
 
@@ -32,7 +26,7 @@ URGENT_LOG_SHARE: Final = 1.5
 
 
 class LogTrimmer:
-    """Finds the oldest segment that any replica, follower or snapshot transfer needs."""
+    """Finds the oldest segment that any replica, follower or transfer needs."""
 
     def __init__(self, parts: NodeParts) -> None:
         self._settings = parts.settings
@@ -50,37 +44,8 @@ class LogTrimmer:
 
         An entry is removed when its replica is dropped.
         """
-        self.sending: dict[int, SentSnapshot] = {}
-        """Partition → its snapshot that followers are fetching, or have just fetched."""
-        self._files: dict[int, dict[int, int]] = {}  # partition → node → the position of the file that it is fetching
+        self.leases = LogLeases(parts.clock, parts.replicas)
         self._adapt_bound(sys.maxsize, 0, sys.maxsize)  # nothing is measured yet
-
-    def pin(self, partition: int, position: int, node: int) -> None:
-        """Keep the partition's entries after a snapshot that is being sent to this node, and to any earlier ones."""
-        earlier = self.sending[partition].nodes if partition in self.sending else frozenset()
-        self.sending[partition] = SentSnapshot(position, earlier | {node})
-
-    def unpin(self, partition: int) -> None:
-        """Stop keeping entries for the partition's snapshot transfer, which has ended."""
-        self.sending.pop(partition, None)
-
-    def pin_for_file(self, partition: int, node: int, position: int) -> None:
-        """Keep the partition's entries after the pinned file that is being sent to this node."""
-        self._files.setdefault(partition, {})[node] = position
-
-    def unpin_for_file(self, partition: int, node: int) -> None:
-        """Stop keeping entries for a file's transfer, which has ended."""
-        self._files.get(partition, {}).pop(node, None)
-        if not self._files.get(partition):
-            self._files.pop(partition, None)
-
-    def _sent(self, partition: int) -> SentSnapshot | None:
-        """Return the oldest state of the partition that is being sent in either form, with all receivers."""
-        sent, files = self.sending.get(partition), self._files.get(partition)
-        if files is None:
-            return sent
-        position, nodes = sent or (sys.maxsize, frozenset())
-        return SentSnapshot(min(position, *files.values()), nodes.union(files))
 
     def refresh(self) -> None:
         """Record which segments are full and what log replicas no longer need, then trim."""
@@ -137,7 +102,7 @@ class LogTrimmer:
         """Return the oldest segment that is still needed.
 
         One pass over the partitions computes two bounds, and the higher one wins. `floor` is the usual one: it keeps
-        recent segments, and what local replicas, followers and snapshot transfers need. `damage_floor` gets rid of
+        recent segments, and what local replicas, followers and transfers need. `damage_floor` gets rid of
         damaged segments: it lies just after the newest, unless a local replica needs an older one. It ignores age,
         followers and transfers. Without damage it is at most 1.
         """
@@ -153,7 +118,7 @@ class LogTrimmer:
             if hosted is None:  # it is being opened or dropped
                 needed = log.snapshot_position(partition) + 1
             else:
-                needed = first_needed(hosted, self._custody, self._sent(partition), keeps_for)
+                needed = first_needed(hosted, self._custody, self.leases.first_leased(hosted), keeps_for)
             segment = log.segment_needed(partition, needed)
             floor = floor if segment is None else min(floor, segment)
             own = needed if hosted is None else first_needed(hosted, self._custody, None, None)

@@ -24,7 +24,6 @@ from typing import Final, NamedTuple
 
 from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.replicas.peers import replica_on
 from trizone.storagenode.storage.custody import Custody
 
 KEEP_FOR_ALL: Final = 1 / 2
@@ -48,13 +47,6 @@ class Pin(NamedTuple):
     cost: float
 
 
-class SentSnapshot(NamedTuple):
-    """The position of a snapshot whose transfer is open, and the nodes that have asked for it."""
-
-    position: int
-    nodes: frozenset[int]
-
-
 class SegmentAges:
     """Tracks when each segment became full. Segments from before this process count from its start."""
 
@@ -76,11 +68,11 @@ class SegmentAges:
 
 
 def first_needed(
-    hosted: HostedReplica, custody: Custody, sending: SentSnapshot | None, keeps_for: Callable[[int], bool] | None
+    hosted: HostedReplica, custody: Custody, leased: int | None, keeps_for: Callable[[int], bool] | None
 ) -> int:
     """Return the first position of a replica's log that must not be trimmed.
 
-    `sending` is a snapshot that a follower is fetching, which will need the entries after it.
+    `leased` is the first position that a peer will need after the file that it is fetching (`leases.py`).
     `keeps_for` takes a node's id, and says whether to keep the entries that its follower lacks. None ignores all
     followers. A replica that has lost its state keeps its whole log for the rebuild.
     """
@@ -89,8 +81,8 @@ def first_needed(
         return 0
     needed = min(custody.trimmable(hosted), replica.applied) + 1
     # If another replica leads, that one sends the entries, so a nearly full log need not keep them.
-    if sending is not None and (keeps_for is not None or replica.role == "leader" or not replica.leader):
-        needed = min(needed, _received_through(hosted, sending) + 1)
+    if leased is not None and (keeps_for is not None or replica.role == "leader" or not replica.leader):
+        needed = min(needed, leased)
     if keeps_for is not None and replica.membership.has_log_only and not replica.log_only and keeps_for(_ABSENT_NODE):
         return 0  # the replica for which a log replica stands in is no member, but may return and catch up
     if keeps_for is None:
@@ -112,19 +104,6 @@ def _kept_for(hosted: HostedReplica, lacked: int) -> int:
     An Append names the epoch of the entry before its own. After a restart, only that entry may tell it.
     """
     return lacked - 1 if lacked <= hosted.replica.last_position else lacked
-
-
-def _received_through(hosted: HostedReplica, sending: SentSnapshot) -> int:
-    """Return the last position that the receivers of a snapshot do not need from the log.
-
-    Only a timeout ends a transfer. A leader sees sooner that its followers have gone beyond the snapshot.
-    """
-    replica = hosted.replica
-    if replica.role != "leader" or replica.sending.installing_peers:
-        return sending.position
-    peers = [member.replica for member in replica.membership.members if member.replica != replica.replica]
-    matches = {hosted.node_of(peer): replica.match_of(peer) for peer in peers}
-    return max(sending.position, min(matches.get(node) or 0 for node in sending.nodes))
 
 
 def log_outgrew_store(hosted: HostedReplica, logged: int, min_bytes: int) -> bool:
@@ -174,9 +153,3 @@ def pinning(replicas: list[HostedReplica], log: NodeLog) -> list[HostedReplica]:
         if segment is not None and segment < log.current_segment and hosted.partition.applied.position > covered:
             by_segment.setdefault(segment, []).append(hosted)
     return by_segment[min(by_segment)] if by_segment else []
-
-
-def has_logged(hosted: HostedReplica, node: int, position: int) -> bool:
-    """Whether that node's replica follows the log beyond this position, as a damaged or locked one does."""
-    peer = replica_on(hosted, node) if hosted.serving else None
-    return peer is not None and (hosted.replica.match_of(peer) or 0) >= position

@@ -134,13 +134,13 @@ class DiskSpace:
         """Record that a write found no space, so that the disk counts as short for a while."""
         self._failure, self._failed_until = str(error), self._clock.boottime() + FAILURE_SECONDS
 
-    def request(self, size: int, *, keep_reserve: bool = False, freed: int = 0) -> bool:
-        """Return whether `size` bytes fit once `freed` are deleted. This reserves nothing.
+    def request(self, size: int, *, keep_reserve: bool = False) -> bool:
+        """Return whether `size` bytes fit. This reserves nothing.
 
         Without `keep_reserve` they may reach into the reserve, if they leave half of the free space. If they do not
         fit, `empty_trash` tries to make room for the next attempt.
         """
-        reserve, free = self._settings.disk_reserve_bytes, self.free + freed
+        reserve, free = self._settings.disk_reserve_bytes, self.free
         fits = size <= free - (reserve if keep_reserve else min(reserve, free // 2))
         if not fits:
             self._requested = max(self._requested, size)

@@ -23,12 +23,11 @@ from typing import Final
 
 import msgspec
 
+from trizone.migration.old_snapshots import PACKED_MAGIC
 from trizone.storagenode.storage.integrity.verified_reads import Row, Transaction
 from trizone.storagenode.storage.piped import Piped
 from trizone.storagenode.storage.store import Applied, CopyProgress, ReadInterrupted, StoreBroken, StoreError
 
-PACKED_MAGIC: Final = b"TzR\x01"
-"""Ends in the version of the format."""
 BLOCK_ROWS: Final = 32
 """Few enough that a block of the largest items takes little memory."""
 BUFFER_BYTES: Final = 256 << 10
@@ -39,7 +38,6 @@ type Convert = Callable[[list[Row]], list[Row]]
 _SIZES: Final = struct.Struct("<II")
 _BINARY: Final = b'{"B'
 """How a value of the types B and BS begins."""
-_decode_block: Final = msgspec.msgpack.Decoder(list[Row]).decode
 
 
 def write_packed(reading: Transaction, progress: CopyProgress, convert: Convert | None, descriptor: int) -> int:
@@ -68,43 +66,6 @@ def write_packed(reading: Transaction, progress: CopyProgress, convert: Convert 
             out.write(data)
         out.write(_SIZES.pack(0, 0))
     return row_bytes
-
-
-def _unpacked(block: memoryview, size: int) -> list[Row]:
-    """Return the rows of a block, which take `size` bytes. Raises StoreBroken."""
-    try:
-        if size == len(block):
-            return _decode_block(block)
-        return _decode_block(zstd.ZstdDecompressor().decompress(block, 2 * len(block)))
-    except (msgspec.DecodeError, zstd.ZstdError) as error:
-        raise StoreBroken(f"a copy has a block that holds no rows ({error})") from error
-
-
-class Unpacker:
-    """Reads the packed form from pieces of any size."""
-
-    def __init__(self) -> None:
-        self.is_complete = False
-        self._pending = bytearray()
-        self._skipped = len(PACKED_MAGIC)  # the bytes of the magic that are still to be skipped
-
-    def rows(self, data: bytes) -> list[Row]:
-        """Return the rows of the blocks that `data` completes. Raises StoreBroken."""
-        self._pending += data
-        rows: list[Row] = []
-        at = self._skipped
-        with memoryview(self._pending) as pending:
-            while not self.is_complete and (start := at + _SIZES.size) <= len(pending):
-                length, size = _SIZES.unpack_from(pending, at)
-                if start + length > len(pending):
-                    break
-                self.is_complete, at = not length, start + length  # an empty block ends the copy
-                rows += _unpacked(pending[start:at], size) if length else ()
-        self._skipped = max(0, at - len(self._pending))
-        del self._pending[:at]
-        if self.is_complete and self._pending:
-            raise StoreBroken("a copy goes on after its end")
-        return rows
 
 
 class LmdbCopy:

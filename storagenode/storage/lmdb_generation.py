@@ -11,10 +11,10 @@ from functools import partial
 from trizone.cluster.lmdb.lock import allocate_lock_file
 from trizone.cluster.lmdb.meta import DATA_FILE
 from trizone.cluster.runtime.disk import Disk, File
+from trizone.migration.old_snapshots import PACKED_MAGIC, Unpacker
 from trizone.storagenode.storage.checkpoints.record import reserve_record
 from trizone.storagenode.storage.generations import Generations, Ids
 from trizone.storagenode.storage.integrity.verified_reads import Row, Transaction
-from trizone.storagenode.storage.lmdb_copy import PACKED_MAGIC, Unpacker
 from trizone.storagenode.storage.lmdb_environment import Environment
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.map_size import FIRST_MAP_BYTES
@@ -85,21 +85,22 @@ class LmdbGeneration:
             if rows is None:
                 self.write_at(offset, data)
             else:
-                self._load(rows)
+                self.append_rows(rows)
             if offset + len(data) - self._synced >= sync_bytes:
                 self.sync()
                 self._synced = offset + len(data)
 
-    def _load(self, rows: list[Row]) -> None:
+    def append_rows(self, rows: list[Row]) -> None:
         """Append rows to the new environment, which fills each page."""
-        self._require_building()
-        if self._loading is None:
-            allocate_lock_file(self._disk, self._folder.path)
-            self._loading = Environment(self._folder.path, FIRST_MAP_BYTES)
-        try:
-            self._loading.write(partial(_append, rows), lambda: None)  # there are no scans to end before a resize
-        except ValueError as error:
-            raise StoreBroken(f"in a copy, {error}") from error
+        with self._lock:
+            self._require_building()
+            if self._loading is None:
+                allocate_lock_file(self._disk, self._folder.path)
+                self._loading = Environment(self._folder.path, FIRST_MAP_BYTES)
+            try:
+                self._loading.write(partial(_append, rows), lambda: None)  # there are no scans to end before a resize
+            except ValueError as error:
+                raise StoreBroken(f"in a copy, {error}") from error
 
     def _data(self) -> File:
         self._require_building()

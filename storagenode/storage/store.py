@@ -282,6 +282,10 @@ class Generation(Swap, Protocol):
         """Write pages of the LMDB file. Those that are never written stay holes."""
         ...
 
+    def append_rows(self, rows: list[tuple[bytes, bytes]]) -> None:
+        """Instead of pages, write rows as they are stored, in the order of their keys."""
+        ...
+
     def read_at(self, offset: int, size: int) -> bytes:
         """Read what was written."""
         ...

@@ -14,8 +14,9 @@ from typing import Final
 from trizone.dynamo.backoff import Backoff
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.snapshots.snapshots import Snapshots
+from trizone.storagenode.snapshots.trimmer import LogTrimmer
 from trizone.storagenode.snapshots.trimming import KEEP_FOR_ALL
+from trizone.storagenode.transfer.installer import Installer
 
 CHECK_INTERVAL_S: Final = 0.1
 HAND_OVER_WAIT_S: Final = 0.4
@@ -28,13 +29,14 @@ REBUILD_PAUSE_MAX_S: Final = 30.0
 class Halts:
     """Runs two tasks for each replica with errors: one keeps its record current, and one rebuilds it."""
 
-    def __init__(self, parts: NodeParts, snapshots: Snapshots) -> None:
+    def __init__(self, parts: NodeParts, installer: Installer, trimmer: LogTrimmer) -> None:
         self._clock = parts.clock
         self._tasks = parts.tasks
         self._peers = parts.peers
         self._hand_overs = parts.hand_overs
         self._election_wait_s = ELECTIONS_AWAITED * parts.peers.timing.election_max
-        self._snapshots = snapshots
+        self._installer = installer
+        self._trimmer = trimmer
         self._watched: set[HostedReplica] = set()
         self._rebuilding: set[HostedReplica] = set()
 
@@ -77,7 +79,7 @@ class Halts:
             pause_s = REBUILD_PAUSE_MIN_S
             if self._wants_leaders_state(hosted):
                 machine = hosted.partition
-                await self._snapshots.installer.take_leaders_state(hosted)
+                await self._installer.take_leaders_state(hosted)
                 if hosted.partition is not machine:  # it has succeeded
                     backoff.reset()
                 pause_s = backoff.next()
@@ -92,5 +94,5 @@ class Halts:
         if replica.leader in (0, replica.replica):
             return False
         # One whose store does not even take unapplied entries can release the node's log only in this way.
-        pins_log = replica.lacks_state and self._snapshots.trimmer.fullness() > KEEP_FOR_ALL
+        pins_log = replica.lacks_state and self._trimmer.fullness() > KEEP_FOR_ALL
         return hosted.errors.may_be_rebuilt or pins_log

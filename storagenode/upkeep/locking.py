@@ -22,9 +22,9 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.states import ReplicaState, StorePurpose
-from trizone.storagenode.snapshots.installer import Installer
 from trizone.storagenode.state.locked import LockedMachine
 from trizone.storagenode.storage.paging.fetcher import PageLatch
+from trizone.storagenode.transfer.installer import Installer
 from trizone.storagenode.upkeep.halts import Halts
 
 CHECK_SECONDS: Final = 0.25

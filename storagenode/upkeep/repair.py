@@ -10,6 +10,7 @@ verified, so no data is discarded if all replicas turn out to be damaged.
 import asyncio
 import logging
 from bisect import bisect_right
+from collections import deque
 from functools import partial
 from typing import Final
 
@@ -25,10 +26,11 @@ from trizone.storagenode.replicas.replacing.replacer import Replacement
 from trizone.storagenode.replicas.replacing.sources import Local, Offers, choose_sources
 from trizone.storagenode.replicas.replacing.state import StorePhase
 from trizone.storagenode.snapshots.copier import SnapshotCopier
-from trizone.storagenode.snapshots.installer import FetchOutcome, Installer
 from trizone.storagenode.snapshots.walking import RowsDamaged, require_whole
 from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt
 from trizone.storagenode.storage.store import Staged, StoreError
+from trizone.storagenode.transfer.fetch import FetchOutcome
+from trizone.storagenode.transfer.installer import Installer
 from trizone.storagenode.upkeep.reopening import Reopening
 
 HAND_OVER_TIMEOUT_S: Final = 2.0
@@ -289,14 +291,17 @@ class Repairs:
         return pause_s
 
     async def _ask_peers(self, hosted: HostedReplica) -> set[FetchOutcome]:
-        """Ask the leader and then the other peers once each, until the replica is intact."""
+        """Ask the leader, the other peers, and then again the reluctant ones, until the replica is intact."""
         replica = hosted.replica
         peers = tuple(each for each in hosted.nodes if each != replica.replica)
         async with self._replacer.lock:  # a snapshot of the damaged state must not appear during the fetch
             if not hosted.health.is_damaged:  # a snapshot from the leader was installed meanwhile
                 return set()
-        outcomes = set()
-        for source in choose_sources(Offers(leader=replica.leader if replica.leader in peers else 0, peers=peers)):
+        outcomes: set[FetchOutcome] = set()
+        offers = Offers(leader=replica.leader if replica.leader in peers else 0, peers=peers)
+        turns = deque((source, False) for source in choose_sources(offers))
+        while turns:
+            source, insists = turns.popleft()
             assert isinstance(source, int)
             if hosted.dropped:  # the log has forgotten it too
                 break
@@ -304,7 +309,10 @@ class Repairs:
             trimmable = 0 if replica.lacks_state else self._log.snapshot_position(hosted.partition_id)
             replica.snapshots.request_repair(max(hosted.health.covers, trimmable))
             hosted.touch()
-            outcomes.add(await self._installer.mend(hosted, source))
+            if (outcome := await self._installer.mend(hosted, source, insists=insists)) is FetchOutcome.RELUCTANT:
+                turns.append((source, True))
+            else:
+                outcomes.add(outcome)
             replica.snapshots.cancel_repair()  # a replica that waits for another's state takes no snapshots of its own
             hosted.touch()
             if not hosted.health.is_damaged:

@@ -10,6 +10,7 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.live_copy import LiveCopies
 from trizone.storagenode.snapshots.snapshots import Snapshots
 from trizone.storagenode.storage.checkpoints.schedule import Schedule
+from trizone.storagenode.transfer.transfers import Transfers
 from trizone.storagenode.upkeep.checkpointing import Checkpointing
 from trizone.storagenode.upkeep.compactor import Compactor
 from trizone.storagenode.upkeep.halts import Halts
@@ -36,13 +37,14 @@ class NodeUpkeep:
         self,
         parts: NodeParts,
         snapshots: Snapshots,
+        transfers: Transfers,
         copies: LiveCopies,
         calls: Executor,
         disk: Disk,
         schedule: Schedule,
         before_write: Callable[[HostedReplica, int], None],
     ) -> None:
-        self.repairs = Repairs(parts, snapshots.copier, snapshots.installer)
+        self.repairs = Repairs(parts, snapshots.copier, transfers.installer)
         self.scrub = Scrub(parts, self.repairs, disk)
         self.compactor = Compactor(parts, copies, snapshots.keeper.want_base)
         self.settling = TransactionResolver(parts, calls)
@@ -51,8 +53,8 @@ class NodeUpkeep:
         self.expiry = TimeToLive(
             parts.clock, parts.replicas, parts.settings.ttl_sweep_interval, self.stale_items.may_expire, before_write
         )
-        self.halts = Halts(parts, snapshots)
-        self.locking = Locking(parts, snapshots.installer, self.halts)  # of replicas that lack their encryption keys
+        self.halts = Halts(parts, transfers.installer, snapshots.trimmer)
+        self.locking = Locking(parts, transfers.installer, self.halts)  # of replicas that lack their encryption keys
         self.rewinding = Rewinding(parts)  # of partitions' clocks that are in the future
         self.loops = [self.scrub.run, self.scrub.run_comparing, self.settling.run, self.expiry.run, self.locking.run]
         self.loops += [self.rewinding.run, partial(restore_postponed, parts, snapshots.copier)]

@@ -1,13 +1,12 @@
 """The large stores of release 0.6.0 lose their snapshots after an upgrade, and that release then refuses them."""
 
-import shutil
 from pathlib import Path
 
 import pytest
 
 from tests.chaos.harness.deployment import CURRENT, deployed
 from tests.chaos.harness.load import Load, create_table
-from tests.chaos.harness.upgrading import faults, writing
+from tests.chaos.harness.upgrading import faults, rebuild, writing
 from tests.support.launching import version_at
 from tests.support.waiting import eventually_async
 from trizone.cluster.features import SUPPORTED_LEVEL
@@ -68,25 +67,6 @@ async def is_refused_unchanged(region, old, name):
     assert "it needs release 0.7.0" in region.log(name)
     assert files() == before
     await region.start(LARGE, name)
-    await region.healthy()
-
-
-async def rebuild(region, version, name):
-    """Leave a node only its log, once that is trimmed, and wait until it has fetched its replicas from its peers."""
-
-    async def is_trimmed():
-        return not first_segment.exists()
-
-    async def has_fetched():
-        return region.log(name).count("by a snapshot") > before and await region.get(name, "/readyz?synced")
-
-    first_segment, before = folder_of(region, name) / f"log/{1:016x}.segment", region.log(name).count("by a snapshot")
-    await eventually_async(is_trimmed, f"{name} has trimmed its log")
-    await region.stop(name)
-    for part in ("partitions", "snapshots"):
-        shutil.rmtree(folder_of(region, name) / part)
-    await region.start(version, name)
-    await eventually_async(has_fetched, f"{name} has fetched its replicas")
     await region.healthy()
 
 

@@ -74,7 +74,7 @@ LAYERS = {
     "trizone.router": "core queueing forwarding jobs reads tables transactions streams backups transfers items "
     "access regions triggers stacks apis admin faults",
     "trizone.storagenode": "core log storage state connections vectors capacity space replicas impairment snapshots "
-    "splits upkeep feeds serving control",
+    "transfer splits upkeep feeds serving control",
     "trizone.autoadmin": "catalog consensus plans admission archive calls splits recovery",
     "trizone.toolkit": "terminal local client",
     "trizone.data_tools": "loading design backfill",

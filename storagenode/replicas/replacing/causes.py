@@ -21,7 +21,7 @@ class Cause(Enum):
     REOPENING = auto()
     """A large store that was in doubt has been verified at its checkpoint, and replaces its empty stand-in."""
     PEER = auto()
-    """Another replica's snapshot is installed."""
+    """Another replica's file is installed."""
     COMPACTION = auto()
     """A file with much unused space is replaced by a compact copy."""
     ENCRYPTION = auto()
@@ -71,6 +71,8 @@ class CauseRules(NamedTuple):
     resumption: Resumption
     locks: bool
     live: bool = False
+    is_built: bool = False
+    """The new store is ready beforehand, so it waits only for its own replica's other replacements."""
 
 
 RULES: Final = {
@@ -80,7 +82,7 @@ RULES: Final = {
     Cause.POSTPONED: CauseRules(Room.ALL, Resumption.REPLAY, locks=True),
     Cause.REPAIR: CauseRules(Room.UNCHECKED, Resumption.REPLAY, locks=True),
     Cause.REOPENING: CauseRules(Room.UNCHECKED, Resumption.REPLAY, locks=True),
-    Cause.PEER: CauseRules(Room.PART_OF_RESERVE, Resumption.INSTALL, locks=True),
+    Cause.PEER: CauseRules(Room.PART_OF_RESERVE, Resumption.INSTALL, locks=True, is_built=True),
     Cause.COMPACTION: CauseRules(Room.PART_OF_RESERVE, Resumption.SAME_ROWS, locks=True, live=True),
     # It frees nothing, so it must not cause a refusal of writes.
     Cause.ENCRYPTION: CauseRules(Room.ABOVE_RESERVE, Resumption.SAME_ROWS, locks=True, live=True),

@@ -11,7 +11,7 @@ A peer's snapshot has one more step: it is *recorded* in the log before the swap
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager, contextmanager, nullcontext
 from dataclasses import dataclass
 
 from trizone.cluster.runtime.executor import BlockingExecutor
@@ -69,7 +69,7 @@ class Replacer:
         """
         if not RULES[replacement.cause].locks:
             return _is_wanted(hosted, replacement) and await self._build_and_swap(hosted, replacement)
-        async with self.lock:
+        async with nullcontext() if RULES[replacement.cause].is_built else self.lock, hosted.lifecycle.turn:
             if not _is_wanted(hosted, replacement):
                 return False
             with hosted.lifecycle.replacing_store(replacement.cause):
@@ -135,12 +135,12 @@ def _without_way_back(hosted: HostedReplica) -> Iterator[None]:
         raise HalfReplaced(f"the store of partition {hosted.partition_id} could not be replaced: {error}") from error
 
 
-def has_room(space: DiskSpace, cause: Cause, size: int, *, freed: int = 0) -> bool:
-    """Return whether this cause may write `size` bytes once `freed` are deleted. If not, have trash deleted."""
+def has_room(space: DiskSpace, cause: Cause, size: int) -> bool:
+    """Return whether this cause may write `size` bytes. If not, have trash deleted."""
     room = RULES[cause].room
-    if room is Room.UNCHECKED or space.request(size, keep_reserve=room is Room.ABOVE_RESERVE, freed=freed):
+    if room is Room.UNCHECKED or space.request(size, keep_reserve=room is Room.ABOVE_RESERVE):
         return True
-    return room is Room.ALL and size <= space.free + freed
+    return room is Room.ALL and size <= space.free
 
 
 def _is_wanted(hosted: HostedReplica, replacement: Replacement) -> bool:

@@ -1,7 +1,9 @@
 """The writes that go on during an upgrade, and the check that none is lost."""
 
-from collections.abc import AsyncIterator
+import shutil
+from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
+from pathlib import Path
 
 from tests.chaos.harness.deployment import Deployment
 from tests.chaos.harness.http_client import Refused
@@ -36,6 +38,26 @@ async def progress(region: Deployment, load: Load) -> None:
 
     await eventually_async(written, "writes go on", load.failed)
     assert keys <= (await contents(region))[0].keys()
+
+
+async def rebuild(region: Deployment, version: Sequence[str], name: str, replicas: int = 1) -> None:
+    """Leave a node only its log, once that is trimmed, and wait until it has fetched so many replicas from peers."""
+
+    async def is_trimmed() -> bool:
+        return not (folder / f"log/{1:016x}.segment").exists()
+
+    async def has_fetched() -> bool:
+        count = region.log(name).count("by a snapshot") - before
+        return count >= replicas and bool(await region.get(name, "/readyz?synced"))
+
+    folder, before = Path(region.settings[name]["data"]), region.log(name).count("by a snapshot")
+    await eventually_async(is_trimmed, f"{name} has trimmed its log")
+    await region.stop(name)
+    for part in filter(Path.exists, (folder / "partitions", folder / "snapshots")):
+        shutil.rmtree(part)
+    await region.start(version, name)
+    await eventually_async(has_fetched, f"{name} has fetched its replicas")
+    await region.healthy()
 
 
 async def contents(region: Deployment) -> tuple[dict[str, int], dict[str, int]]:

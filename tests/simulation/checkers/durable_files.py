@@ -12,11 +12,11 @@ from trizone.cluster.lmdb.free_list import FreeList
 from trizone.cluster.lmdb.meta import META_PAGES, FileState, PageFault, meta_pages, newest_state
 from trizone.cluster.lmdb.pages import OVERFLOW, header, nodes_of, run_length
 from trizone.dynamo.checksum import crc32
+from trizone.migration.old_snapshots import PACKED_MAGIC, Unpacker
 from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.log import frames, records
 from trizone.storagenode.log.index import LocalReplica, LogIndex, UnexpectedRecord, location, segment_and_offset
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.lmdb_copy import PACKED_MAGIC, Unpacker
 from trizone.storagenode.storage.snapshot_manifest import decode_manifest
 
 LOG: Final = "data/log/"

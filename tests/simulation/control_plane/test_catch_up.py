@@ -37,7 +37,7 @@ def test_a_node_is_in_sync_only_with_the_writes_that_it_missed(source):
         restarted.start()
         assert await until(lambda: synced(restarted), 60, step=0.0005)
         assert all(commits(restarted)[partition] >= position for partition, position in missed.items())
-        assert source != "snapshot" or restarted.node.snapshots.installer.installed
+        assert source != "snapshot" or restarted.node.transfers.installer.installed
         assert not any(hosted.replica.membership.joint for hosted in restarted.node.replicas)
         await other.crash()
         assert await world.put(1)

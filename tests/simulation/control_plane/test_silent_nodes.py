@@ -33,7 +33,7 @@ def places(made):
 
 
 def installed(made):
-    running = (member.node.snapshots.installer.installed for member in made.cluster.nodes if member.node)
+    running = (member.node.transfers.installer.installed for member in made.cluster.nodes if member.node)
     return made.cluster.totals["snapshots installed"] + sum(running)
 
 

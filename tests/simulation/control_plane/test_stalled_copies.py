@@ -6,6 +6,8 @@ from unittest.mock import patch
 
 import pytest
 
+from tests.simulation.harness.cluster import CLUSTER_ID
+from tests.simulation.harness.file_rebuilds import verify_slowly
 from tests.simulation.identity.world import TABLE, run_story, shaped
 from tests.support.mutants.patches import edited, replaced
 from tests.support.mutants.registry import Mutants
@@ -16,11 +18,20 @@ from trizone.autoadmin.plans import situation, stalls
 from trizone.autoadmin.plans.members import Budget
 from trizone.autoadmin.plans.stalls import AVOIDED_MIN_S, STALLED_AFTER_S, Stalls, StallWatch
 from trizone.cluster.catalog.topology import MembershipChange
+from trizone.cluster.clients.admin import AdminClient
+from trizone.cluster.wire import admin_pb2
+from trizone.cluster.wire.replication_pb2 import SnapshotReply
 from trizone.storagenode.snapshots import keeper
+from trizone.storagenode.snapshots.leases import LEASE_S
+from trizone.storagenode.transfer import download
+from trizone.storagenode.transfer.download import Download
+from trizone.storagenode.transfer.installer import Installer
+from trizone.storagenode.transfer.sender import Sender
 
 PARTITIONS = 6
 NEW = "node-a3"
 SLOW_SNAPSHOTS = {"log_segment_bytes": 1 << 20, "snapshot_bytes_per_second": 20_000}
+SHORT_LOG = {"log_segment_bytes": 128 << 10, "log_bytes_max": 2 << 20, "log_keep_seconds": 0.5, "large_store_bytes": 1}
 
 
 def run(story):
@@ -178,6 +189,64 @@ def test_a_slow_copy_keeps_its_turn_and_shows_its_progress():
         assert seen[-1].bytes_per_second == pytest.approx(20_000, rel=1)
 
     with patch.object(keeper, "SNAPSHOT_START_BYTES", 0):  # so small a store would be rebuilt from the log
+        run(story)
+
+
+@pytest.mark.parametrize(
+    "case",
+    tiered(extended=[("repeats", "new")], slow=[("repeats", "returning"), ("promises", "new"), ("hangs", "new")]),
+    ids=" ".join,
+)
+def test_a_copy_without_new_bytes_is_reported_as_stalled_until_it_goes_on(case):
+    trouble, receiver = case
+
+    async def throw_away(*_):
+        await asyncio.sleep(3)
+        return False
+
+    faults = {
+        "repeats": patch.object(Installer, "_put_in_place", throw_away),
+        "promises": patch.object(Sender, "_answer", return_value=SnapshotReply(state=SnapshotReply.PREPARING)),
+        "hangs": patch.object(Download, "verify", lambda *_: asyncio.sleep(4 * STALLED_AFTER_S, result=True)),
+    }
+
+    @shaped(zones=(1, 1, 1), replace_after=5 if receiver == "new" else 600, settings=SHORT_LOG)
+    async def story(site):
+        service, name = site.cluster.auto_admin.service, NEW if receiver == "new" else site.a.name
+        with faults[trouble]:
+            await site.stop(site.a)
+            for _ in range(8):
+                await fill(site, 4, 100_000)
+                await asyncio.sleep(1)
+            site.add_node(NEW, site.a.zone) if receiver == "new" else site.a.start()
+            assert await until(lambda: service.summary.stalled_repairs, 3 * STALLED_AFTER_S, 1), "no stall is seen"
+            await asyncio.sleep(STALLED_AFTER_S)
+            ((_, target, seconds),) = service.summary.stalled_repairs
+            assert (target, seconds > 1.9 * STALLED_AFTER_S) == (name, True)
+            assert any("have stood still" in each for each in (await site.status()).node_warnings)
+        assert await until(lambda: not (lacking(site) or service.summary.stalled_repairs), 4 * STALLED_AFTER_S, 1)
+
+    run(story)
+
+
+@pytest.mark.slow
+def test_a_drain_ends_beside_writes_although_the_installation_outlasts_a_lease():
+    @shaped(zones=(1, 1, 1), settings=SHORT_LOG | {"log_bytes_max": 16 << 20})
+    async def story(site):
+        await fill(site, 24, 100_000)
+        node = site.add_node(NEW, site.a.zone)
+        await asyncio.sleep(10)
+        request = admin_pb2.NodeRequest(cluster_id=CLUSTER_ID, node=site.a.name, change="DRAIN")
+        admin = AdminClient(site.network.transport("operator"), site.cluster.auto_admin_addresses)
+        assert not (await admin.call("Admin/Nodes", request, admin_pb2.NodeReply, 5)).error_message
+        for _ in range(int(2 * LEASE_S)):
+            assert not stalls_of(site).avoided
+            await fill(site, 1, 10_000)
+            await asyncio.sleep(1)
+        assert not site.a.hosted_of(TABLE)
+        assert node.node.transfers.installer.installed == 1
+
+    with patch.object(download, "require_whole", verify_slowly):
         run(story)
 
 

@@ -23,8 +23,8 @@ from tests.support.unlifted import unlifted
 from tests.support.waiting import until
 from trizone.cluster.runtime.files import replace_file
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.snapshots.installer import Installer
 from trizone.storagenode.storage.stop_files import CRASH_FILE
+from trizone.storagenode.transfer.fetch import Fetch
 
 SEED: Final = 2
 KEYS: Final = 24
@@ -193,7 +193,7 @@ class Scene:
 
     def _note_fetches(self, member: NodeMember) -> None:
         if member.node is not None and hasattr(member.node, "snapshots"):
-            self._fetched[member.name] += member.node.snapshots.installer.installed
+            self._fetched[member.name] += member.node.transfers.installer.installed
 
     def _step(self, member: NodeMember, durability: object) -> None:
         if self._is_counting and member not in self._left and durability is member.durability:
@@ -231,13 +231,13 @@ class Scene:
         member.lose_power()
 
 
-def tell(story: Story, cut_at: int | None = None) -> int:
+def tell(story: Story, cut_at: int | None = None, kind: type[Scene] = Scene) -> int:
     """Tell a story with a power cut at this step, or else at its end. Return the most steps that a node has taken."""
     steps = 0
 
     async def main(world: SnapshotCluster) -> None:
         nonlocal steps
-        scene, failures = Scene(world, cut_at), world.cluster.failures
+        scene, failures = kind(world, cut_at), world.cluster.failures
         try:
             await scene.prepare(story)
             await scene.tell(story)
@@ -251,7 +251,7 @@ def tell(story: Story, cut_at: int | None = None) -> int:
             scene.below_floor.close()
         steps = max(scene.steps.values())
 
-    copies = patch.object(Installer, "_source_of", lambda *_: 0) if story.withholds_copies else nullcontext()
+    copies = patch.object(Fetch, "sources", lambda _: []) if story.withholds_copies else nullcontext()
     with copies, lowered({**CONSTANTS, **story.constants}), expecting_errors():  # the cluster's failures have these too
         run(SEED, main, expected_errors=story.errors, **{**SETTINGS, **story.settings})
     return steps

@@ -385,7 +385,7 @@ async def peers_copy(scene: Scene) -> None:
     for member in followers:
         hosted = scene.replica(member)
         member.process.call(hosted.events.damaged, hosted, Damage.DIVERGED, "it differs")
-    await scene.wait(lambda: all(each.node.snapshots.installer.installed for each in followers))
+    await scene.wait(lambda: all(each.node.transfers.installer.installed for each in followers))
     await scene.wait_for_all(scene.has_one_copy, 120.0)
 
 
@@ -401,7 +401,7 @@ async def real_damage(scene: Scene) -> None:
     await scene.wait(lambda: checkpoints.is_current)
     member.process.call(hosted.events.damaged, hosted, Damage.ROW, "a bit flipped")
     await scene.wait(lambda: not file.exists() or file.stat().st_ino != inode, step=0.0005)
-    assert "snapshot" in scene.bases(member)[0], "the damaged store went before its replacement was durable"
+    assert "checkpoint" in scene.bases(member)[0], "the damaged store went before its replacement was durable"
     await scene.wait_for_all(scene.has_one_copy, 120.0)
 
 
@@ -485,7 +485,7 @@ STORIES = {
     "zeroed table of readers": Story(zeroed_lock_file(READER_TABLE)),
     "halt": Story(halt, errors=("PlantedError",)),
     "suspected damage": Story(suspected_damage),
-    "real damage": Story(real_damage, constants={"OFFERED_S": 1.0}),
+    "real damage": Story(real_damage),
     "slow disk": Story(slow_disk, constants={"SLOW_DISK_BYTES": 64 << 10}),
     "full disk": Story(full_disk),
     "growing map": Story(growing_map(is_full=False), constants=_SMALL_MAP),
@@ -502,7 +502,7 @@ STORIES = {
     "small by deletes": Story(small_by_deletes, {"large_store_bytes": 45 << 10}),
     "small by a split": Story(small_by_split, {"large_store_bytes": 100 << 10}, withholds_copies=True),
     "small by the threshold": Story(small_by_threshold),
-    "peer's copy": Story(peers_copy, constants={"OFFERED_S": 1.0}),
+    "peer's copy": Story(peers_copy),
     "accepted loss": Story(accepted_loss(is_log_older=False)),
     "accepted loss of the log's end": Story(accepted_loss(is_log_older=True)),
     "forced recovery": Story(forced_recovery),

@@ -16,9 +16,9 @@ from trizone.cluster.wire import replication_pb2
 from trizone.storagenode.control.replica_reports import replica_report
 from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.replicas.health import Damage
-from trizone.storagenode.snapshots.source import SnapshotSource
 from trizone.storagenode.storage import lmdb_stores
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
+from trizone.storagenode.transfer.sender import Sender
 
 pytestmark = pytest.mark.extended
 
@@ -59,7 +59,7 @@ def test_stores_that_are_doubted_again_ask_their_peers_first_and_still_count_as_
             await scene.wait(are_repaired)
             await scene.world.settle()
         doubt(scene, scene.nodes[0])
-        await scene.wait(lambda: scene.nodes[0].node.snapshots.installer.installed)
+        await scene.wait(lambda: scene.nodes[0].node.transfers.installer.installed)
 
     with logged_errors() as errors:
         tell(story)
@@ -150,7 +150,7 @@ def test_a_store_returns_to_its_checkpoint_soon_although_its_peers_only_promise_
     async def story(scene):
         first = scene.nodes[0]
         promise = replication_pb2.SnapshotReply(state=replication_pb2.SnapshotReply.PREPARING)
-        with patch.object(SnapshotSource, "_answer", AsyncMock(return_value=promise)):
+        with patch.object(Sender, "_answer", AsyncMock(return_value=promise)):
             with patch.object(LmdbStores, "reopen", side_effect=OSError(errno.EIO, "it passes")) as reopen:
                 doubt(scene, first)
                 await scene.wait(lambda: reopen.called)

@@ -24,7 +24,7 @@ from tests.simulation.splits.steps import active, filled, finished, order
 from tests.support.waiting import until
 from trizone.cluster.wire import admin_pb2
 from trizone.storagenode.control import replica_reports
-from trizone.storagenode.snapshots.source import IDLE_FULL_SECONDS
+from trizone.storagenode.snapshots.leases import URGENT_LEASE_S
 from trizone.storagenode.splits.children import Children
 from trizone.storagenode.splits.release import Release
 from trizone.storagenode.splits.sealing import Sealing
@@ -136,7 +136,7 @@ def test_followers_that_lock_before_the_seal_leave_the_log_free(also):
         await made.write(PAST_THE_LOG)
         assert not cluster.server_errors
         logs = [member.node.log for member in cluster.nodes]  # a snapshot that was sent pins one for a while
-        assert await until(lambda: all(log.size < SMALL["log_bytes_max"] for log in logs), 2 * IDLE_FULL_SECONDS)
+        assert await until(lambda: all(log.size < SMALL["log_bytes_max"] for log in logs), 2 * URGENT_LEASE_S)
         cluster.keys.disabled.clear()
         assert await until(lambda: not any(member.node.hosted(parent.id) for member in cluster.nodes), 60.0)
         await made.settle()

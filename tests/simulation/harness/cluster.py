@@ -334,7 +334,7 @@ class NodeMember(Member):
         if node is not None and hasattr(node, "registry"):
             self._cluster.totals["elections"] += node.elections_won
             self._cluster.totals["snapshots"] += node.snapshots.copier.taken
-            self._cluster.totals["snapshots installed"] += node.snapshots.installer.installed
+            self._cluster.totals["snapshots installed"] += node.transfers.installer.installed
         if node is not None and hasattr(node, "assembly") and node.assembly.encrypting.rewritten:
             self._cluster.totals["stores encrypted"] += node.assembly.encrypting.rewritten
         closed, self.closed_cleanly = self.closed_cleanly, False

@@ -1,4 +1,4 @@
-"""A simulated cluster in which a follower of a large partition is about to be rebuilt, and what its source sends."""
+"""A simulated cluster in which a follower is about to be rebuilt, and what its source sends."""
 
 import asyncio
 import base64
@@ -10,10 +10,14 @@ from tests.simulation.harness.replicas import follower, installed, leader, repli
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from tests.support.waiting import until
 from trizone.cluster.wire.replication_pb2 import SnapshotReply, SnapshotRequest
-from trizone.storagenode.snapshots.source import SnapshotSource
+from trizone.storagenode.snapshots.leases import LEASE_S
+from trizone.storagenode.snapshots.walking import require_whole
+from trizone.storagenode.transfer.sender import Sender
 
 ITEMS = 700
 LARGE = {"large_store_bytes": 256 << 10, "snapshot_bytes_per_second": 1 << 20, "scrub_interval": 1e6}
+SLOW = {"snapshot_bytes_per_second": 256 << 10}
+RESERVE = 8 << 20
 
 
 class FileRebuild:
@@ -33,6 +37,7 @@ class FileRebuild:
         if not world.cluster.nodes[0].up:
             await world.start()
         self.source, self.target = leader(world), follower(world)
+        (self.third,) = {member.name for member in world.cluster.nodes[:3]} - {self.source, self.target}
         last = replica(world, self.target).replica.last_position
         await world.node(self.target).crash()
         for first in range(0, ITEMS, 25):
@@ -59,8 +64,7 @@ class FileRebuild:
         return self.world.node(name).node
 
     def file_of(self, name):
-        hosted = replica(self.world, name)
-        return Path(hosted.store.folder.path, "data.mdb")
+        return Path(replica(self.world, name).store.folder.path, "data.mdb")
 
     @property
     def pieces(self):
@@ -69,8 +73,16 @@ class FileRebuild:
 
     @property
     def offers(self):
-        """The kind of each download that was offered: "file" or "snapshot"."""
-        return ["file" if reply.file else "snapshot" for _, reply in self.calls if reply.manifest]
+        """The name of the source of each download that was offered."""
+        return [self._name_of(request.to_node) for request, reply in self.calls if reply.manifest]
+
+    def _name_of(self, node):
+        return self.world.cluster.auto_admin.service.topology.nodes[node].name
+
+    def lease_holders(self):
+        """The names of the nodes that keep their log for a peer."""
+        running = [each for each in self.world.cluster.nodes if each.up]
+        return {each.name for each in running if each.node.snapshots.trimmer.leases._leases}
 
     async def begin(self, pieces=0):
         """Start the follower, and wait until so many pieces are sent."""
@@ -84,17 +96,47 @@ class FileRebuild:
         await world.settle(seconds)
         world.check()
         await world.check_items()
+        assert await until(lambda: not any(map(_has_leftovers, world.cluster.nodes)), 10)
+
+
+def staged(member):
+    """Return the node's generations that are not settled."""
+    return list(member.folder.glob("partitions.*/*"))
+
+
+def _has_leftovers(member):
+    return staged(member) or any(each.lifecycle.unverified_copies for each in member.hosted_all())
+
+
+async def write_and_read(rebuild, world, is_done, rate):
+    """Start so many puts a second, each with a read that makes the store commit. Return the file's largest size."""
+    random, largest, tasks = Random(2), 0, []
+
+    async def one():
+        number = random.randrange(ITEMS)
+        assert await rebuild.put(number)
+        key = {"id": {"S": f"item-{number}"}}
+        await world.client.call("GetItem", {"TableName": TABLE, "Key": key, "ConsistentRead": True})
+
+    while not is_done():
+        tasks.append(asyncio.create_task(one()))
+        largest = max(largest, rebuild.sender.store.space().file)
+        await asyncio.sleep(1 / rate)
+    await asyncio.gather(*tasks)
+    return largest
+
+
+async def verify_slowly(store, executor, pages, pause, walk):
+    """Take as long as the verification of many gigabytes."""
+    for _ in range(int(1.5 * LEASE_S)):
         await asyncio.sleep(1)
-        for member in world.cluster.nodes:
-            assert not [
-                each for each in member.hosted_all() if each.lifecycle.unverified_copies or each.applying.gatherers
-            ]
-        assert await until(lambda: not list(world.node(self.target).folder.glob("partitions.*/*")), 10)
+        await pause(1)
+    await require_whole(store, executor, pages, pause, walk)
 
 
 def run_rebuild(story, *, seed=1, expected_errors=(), **settings):
     """Run `story(rebuild, world)`, which begins with `prepare`."""
-    rebuild, serve = FileRebuild(), SnapshotSource.serve
+    rebuild, serve = FileRebuild(), Sender.serve
 
     async def watched(source, message):
         request, reply = SnapshotRequest.FromString(message), SnapshotReply.FromString(await serve(source, message))
@@ -102,5 +144,5 @@ def run_rebuild(story, *, seed=1, expected_errors=(), **settings):
         await rebuild.on_call(request, reply)
         return reply.SerializeToString()
 
-    with patch.object(SnapshotSource, "serve", watched):
+    with patch.object(Sender, "serve", watched):
         run(seed, lambda world: story(rebuild, world), expected_errors=expected_errors, **LARGE | settings)

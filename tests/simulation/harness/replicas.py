@@ -46,7 +46,7 @@ def follower(made: SnapshotCluster) -> str:
 def installed(made: SnapshotCluster, name: str) -> int:
     node = made.node(name).node
     assert node is not None
-    return node.snapshots.installer.installed
+    return node.transfers.installer.installed
 
 
 def replica(made: SnapshotCluster, name: str) -> HostedReplica:

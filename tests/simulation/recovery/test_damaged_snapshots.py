@@ -5,42 +5,18 @@ from unittest.mock import patch
 
 import pytest
 
-from tests.simulation.checkers.replicas import describe
 from tests.simulation.harness.replicas import follower, installed, leader
 from tests.simulation.harness.snapshot_cluster import SMALL_STORES, TABLE, run
-from tests.simulation.recovery.survivors import SETTINGS, Scene, Survivors, flip_row
-from tests.support.tiers import tiered
+from tests.simulation.recovery.survivors import flip_row
 from tests.support.waiting import until
 from trizone.storagenode.core.store_errors import StoreBroken
-from trizone.storagenode.snapshots.walking import RowsDamaged
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.snapshot_folder import SnapshotWriter
 
 pytestmark = pytest.mark.extended
-
-FLAWS = {
-    "an item": lambda data: data.replace(b"xxxx", b"xxxy", 1),
-    "the schema": lambda data: data.replace(b"items", b"itemz", 1),
-    "the end": lambda data: data[:-3],
-}
 
 
 def take(member):
     return member.process.start(member.node.snapshots.copier.take(member.hosted_all()[0]))
-
-
-async def take_flawed(member, flaw):
-    """Take a snapshot that is damaged before its checksums are computed."""
-    write, intact = SnapshotWriter.write, set(member.disk.files())
-
-    def write_flawed(writer, data):
-        for path in set(member.disk.files()) - intact:
-            if "/snapshots/" in path:
-                member.disk.note_damage(path)
-        return write(writer, FLAWS[flaw](data))
-
-    with patch.object(SnapshotWriter, "write", write_flawed):
-        assert await take(member)
 
 
 @pytest.mark.parametrize(("write", "member_name"), [("PutRequest", "Item"), ("DeleteRequest", "Key")])
@@ -86,22 +62,6 @@ async def replace_disk(member):
     assert await until(lambda: member.node.address, 5, 0.001)
 
 
-@pytest.mark.rotating
-@pytest.mark.parametrize("flaw", tiered(["an item"], slow=FLAWS))
-def test_an_idle_leader_replaces_a_snapshot_that_its_follower_rejects(flaw):
-    async def story(world):
-        source, other = await with_trimmed_leader(world)
-        await take_flawed(source, flaw)
-        taken = source.node.snapshots.copier.taken
-        await replace_disk(other)
-        assert await until(lambda: installed(world, other.name), 30, 0.5)
-        assert source.node.snapshots.copier.taken == taken + 1
-        await world.settle()
-        world.check()
-
-    run(5, story, **SMALL_STORES)
-
-
 @pytest.mark.rotating_repeats
 @pytest.mark.parametrize("name", ["FORMAT_KEY", "APPLIED_KEY", "SUM_KEY", "TALLIED_KEY"])
 def test_a_store_whose_own_row_is_damaged_is_repaired_instead_of_copied(name):
@@ -118,33 +78,6 @@ def test_a_store_whose_own_row_is_damaged_is_repaired_instead_of_copied(name):
         await world.check_items()
 
     run(5, story, **SMALL_STORES)
-
-
-@pytest.mark.rotating
-def test_a_source_keeps_an_intact_snapshot_that_its_follower_rejects():
-    async def story(world):
-        source, other = await with_trimmed_leader(world)
-        taken = source.node.snapshots.copier.taken
-        await replace_disk(other)
-        with patch.object(other.node.snapshots.copier, "restore", side_effect=RowsDamaged("bad memory")) as restore:
-            assert await until(lambda: restore.called, 30, 0.5)
-        assert await until(lambda: installed(world, other.name), 30, 0.5)
-        assert source.node.snapshots.copier.taken == taken
-
-    run(5, story, **SMALL_STORES)
-
-
-@pytest.mark.parametrize("store", tiered(["lost"], slow=["known, lost"]))
-def test_a_source_replaces_it_without_a_leader_too(store):
-    async def story(world):
-        scene = Scene(world, Survivors(store=store, y_store="intact"))
-        await scene.prepare()
-        assert await until(lambda: scene.y.node.address, step=0.05), describe(scene.cluster)
-        await take_flawed(scene.y, "an item")
-        await scene.check_recovery()
-        assert scene.y.node.snapshots.copier.taken == 2
-
-    run(5, story, **SETTINGS, **SMALL_STORES)
 
 
 def test_a_store_that_is_discarded_after_a_failed_sync_is_not_called_damaged():

@@ -18,10 +18,10 @@ from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.replicas.hand_overs import HandOvers
 from trizone.storagenode.replicas.replacing.live_copy import LiveCopy
 from trizone.storagenode.snapshots.copier import SnapshotCopier
-from trizone.storagenode.snapshots.installer import Installer
 from trizone.storagenode.splits.children import Children
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.row_sums import ALL
+from trizone.storagenode.transfer.installer import Installer
 from trizone.storagenode.upkeep.checkpointing import Checkpointing
 
 pytestmark = pytest.mark.extended
@@ -41,7 +41,7 @@ def test_writes_go_on_and_the_parents_leader_leads_both_children():
         assert [child.replica.epoch for child in children] == [before.replica.epoch + 1] * 2
         assert {child.node_of(child.replica.replica) for child in children} == {before.node_of(before.replica.replica)}
         await finished(made, parent)
-        assert not any(member.node.snapshots.installer.installed for member in made.cluster.nodes)
+        assert not any(member.node.transfers.installer.installed for member in made.cluster.nodes)
 
     run(1, story)
 
@@ -141,10 +141,11 @@ def test_a_lagging_parent_keeps_its_rows_while_its_children_need_them(steps, set
         def delay(owner, name, applies):
             original = getattr(owner, name)
 
-            async def delayed(part, hosted, *arguments, **options):
+            async def delayed(part, subject, *arguments, **options):
+                hosted = getattr(subject, "hosted", subject)
                 if hosted in late.hosted_all() and hosted.table_id == parent.table and applies(hosted):
                     await may_go_on.wait()
-                return await original(part, hosted, *arguments, **options)
+                return await original(part, subject, *arguments, **options)
 
             monkeypatch.setattr(owner, name, delayed)
 

@@ -17,7 +17,7 @@ from trizone.dynamo.errors import ApiError
 from trizone.replication.effects import Effects
 from trizone.router.transactions.coordinator import finish
 from trizone.storagenode.replicas.health import WHOLE, Damage, HealthState, ReplicaHealth
-from trizone.storagenode.snapshots.source import SnapshotSource
+from trizone.storagenode.transfer.sender import Sender
 from trizone.storagenode.upkeep.repair import RETRY_INTERVAL_MAX_S
 
 pytestmark = pytest.mark.extended
@@ -99,7 +99,7 @@ def test_a_leader_whose_hand_overs_all_failed_tries_again():
         node, hosted = world.node(leader(world)).node, replica(world, leader(world))
         with (
             patch.object(type(hosted.replica.elections), "hand_over", lambda *_: Effects()),
-            patch.object(SnapshotSource, "_can_supply", return_value=False),
+            patch.object(Sender, "_can_supply", return_value=False),
         ):
             node.upkeep.repairs.damaged(hosted, Damage.DIVERGED, "rows are lost")
             await asyncio.sleep(20)

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from tests.simulation.harness.replicas import follower, installed, leader, newest, replace_disk, replica
-from tests.simulation.harness.snapshot_cluster import AT_REST_S, PADDING, ROOMY, SMALL, SMALL_STORES, TABLE, run
+from tests.simulation.harness.snapshot_cluster import AT_REST_S, PADDING, ROOMY, SMALL_STORES, TABLE, run
 
 pytestmark = pytest.mark.extended
 
@@ -96,44 +96,20 @@ def test_a_resting_store_that_lost_half_of_its_items_shrinks_with_its_snapshot(m
     run(1, story, **ROOMY)
 
 
-@pytest.mark.parametrize("can_take_one", [True, False])
-def test_an_empty_replica_of_a_large_store_begins_with_a_snapshot_although_the_log_is_whole(monkeypatch, can_take_one):
+def test_an_empty_replica_of_a_large_store_begins_with_a_snapshot_although_the_log_is_whole(monkeypatch):
     monkeypatch.setattr(f"{SNAPSHOTS}.keeper.SNAPSHOT_START_BYTES", 20 * PADDING)
-
-    async def fail(*_):
-        return False
 
     async def story(made):
         await made.start()
         await made.write(40)
         await made.rest()
         name = follower(made)
-        if not can_take_one:
-            monkeypatch.setattr(made.node(leader(made)).node.snapshots.copier, "take", fail)
         await replace_disk(made, name)
         assert replica(made, leader(made)).replica.first_position == 1
-        assert installed(made, name) == can_take_one
+        assert installed(made, name) == 1
         made.check()
 
     run(1, story, snapshot_log_bytes=64 << 20, log_keep_seconds=90.0, **ROOMY, **SMALL_STORES)
-
-
-@pytest.mark.rotating
-def test_a_follower_gets_a_new_snapshot_if_much_was_logged_after_the_last(monkeypatch):
-    monkeypatch.setattr(f"{SNAPSHOTS}.source.STALE_BYTES", 10 * PADDING)
-
-    async def story(made):
-        await made.start()
-        await made.write(60, keys=60)
-        await asyncio.sleep(AT_REST_S)
-        await made.write(20, keys=60)
-        name, last = follower(made), replica(made, leader(made)).replica.last_position
-        assert newest(made, leader(made)).position < last
-        await replace_disk(made, name)
-        assert newest(made, name).position >= last
-        made.check()
-
-    run(1, story, snapshot_log_bytes=SMALL["log_segment_bytes"], **ROOMY)
 
 
 def test_the_default_bound_of_the_log_grows_with_the_data(monkeypatch):

@@ -19,15 +19,14 @@ from tests.simulation.identity.world import operator_of
 from tests.support.waiting import until
 from trizone.api.http.messages import HttpRequest
 from trizone.cluster.clients.commands import DiscardStreams
-from trizone.cluster.wire.replication_pb2 import SnapshotReply
 from trizone.storagenode.core.log_errors import LogCorrupt
 from trizone.storagenode.metrics import StorageNodeMetrics
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.replicas.young_stores import YOUNG_SECONDS
-from trizone.storagenode.snapshots.copier import SnapshotCopier
-from trizone.storagenode.snapshots.installer import RETRY_INTERVAL_S, Installer, _Fetch
-from trizone.storagenode.storage.snapshot_manifest import encode_manifest
 from trizone.storagenode.storage.trash import TRASH_SECONDS
+from trizone.storagenode.transfer.download import Download
+from trizone.storagenode.transfer.installer import Installer
+from trizone.storagenode.transfer.intake import Intake
 
 pytestmark = pytest.mark.extended
 
@@ -416,7 +415,7 @@ async def far_behind(made):
 @simulated(tables=(TABLE, "other"))
 async def test_a_snapshot_that_cannot_be_installed_does_not_stop_those_of_other_partitions(made):
     victim = await far_behind(made)
-    with patch.object(SnapshotCopier, "restore", side_effect=OSError(errno.ENOSPC, "No space left")) as restore:
+    with patch.object(Download, "open", side_effect=OSError(errno.ENOSPC, "No space left")) as restore:
         victim.start()
         assert await until(lambda: restore.called, 20)
         copier = victim.node.snapshots.copier
@@ -439,7 +438,7 @@ async def test_snapshots_that_do_not_fit_hold_up_others_only_on_a_short_disk(mad
     victim = await far_behind(made)
     with (
         patch.object(victim.disk, "free", return_value=free_bytes),
-        patch.object(Installer, "_begin", side_effect=OSError(errno.ENOSPC, "No space left")) as begin,
+        patch.object(Intake, "begin", side_effect=OSError(errno.ENOSPC, "No space left")) as begin,
     ):
         victim.start()
         assert await until(lambda: begin.called, 20)
@@ -454,11 +453,11 @@ async def test_snapshots_that_do_not_fit_hold_up_others_only_on_a_short_disk(mad
 async def test_a_repair_does_not_use_a_download_that_is_not_installed(made):
     victim, install, repairs = await far_behind(made), Installer._put_in_place, []
 
-    async def after_a_repair(self, hosted, snapshot):
+    async def after_a_repair(self, fetch, download):
         if not repairs:
-            repairs.append(hosted.events.damaged(hosted, Damage.STORE, "a bit flipped"))
+            repairs.append(fetch.hosted.events.damaged(fetch.hosted, Damage.STORE, "a bit flipped"))
             await asyncio.sleep(1)
-        await install(self, hosted, snapshot)
+        return await install(self, fetch, download)
 
     with patch.object(Installer, "_put_in_place", after_a_repair):
         victim.start()
@@ -495,11 +494,6 @@ def diverge(_, hosted):
     hosted.events.damaged(hosted, Damage.DIVERGED, "its sum differs")
 
 
-def corrupt_store_and_snapshot(member, hosted):
-    member.disk.flip_bit(snapshot_file(member, hosted), 0)
-    hosted.events.damaged(hosted, Damage.STORE, "a row is lost")
-
-
 def damage_store_and_fail_snapshot_reads(member, hosted):
     """The snapshot stays intact."""
     failing = ("read", snapshot_file(member, hosted))
@@ -508,7 +502,7 @@ def damage_store_and_fail_snapshot_reads(member, hosted):
 
 
 def snapshot_file(member, hosted):
-    snapshot = member.node.snapshots.installer._folder.newest(hosted.partition_id, hosted.replica.replica)
+    snapshot = member.node.parts.folder.newest(hosted.partition_id, hosted.replica.replica)
     return f"data/snapshots/{snapshot.name}.data"
 
 
@@ -537,56 +531,11 @@ async def damaged_with_room_for(made, snapshots, damage):
 
 
 @pytest.mark.rotating
-@pytest.mark.parametrize("damage", [corrupt_log, damage_store_and_fail_snapshot_reads])
+@pytest.mark.parametrize("damage", [corrupt_log, diverge, damage_store_and_fail_snapshot_reads])
 @simulated()
 async def test_a_repair_waits_for_space_rather_than_delete_a_snapshot_that_may_be_intact(made, damage):
-    member, (own,) = await damaged_with_room_for(made, 1.2, damage)
+    member, (own,) = await damaged_with_room_for(made, 0.5, damage)
     assert not await until(lambda: not member.disk.exists(own), 20)
     assert "disk space" in member.hosted_all()[0].health.blocking_reason
     await free(made)
     assert await until(lambda: member.node.upkeep.repairs.repaired, 30)
-
-
-@pytest.mark.rotating
-@simulated()
-async def test_a_repair_that_needs_the_space_of_its_useless_snapshot_succeeds_at_the_first_attempt(made):
-    member, _ = await damaged_with_room_for(made, 2.5, diverge)
-    assert await until(lambda: member.node.upkeep.repairs.repaired, RETRY_INTERVAL_S)
-
-
-@pytest.mark.rotating
-@simulated(partitions=2)
-async def test_damaged_replicas_make_room_for_each_other(made):
-    member, _ = await damaged_with_room_for(made, 0.5, diverge)
-    assert await until(lambda: member.node.upkeep.repairs.repaired, 30)
-
-
-@pytest.mark.rotating
-@pytest.mark.parametrize("damage", [diverge, corrupt_store_and_snapshot])
-@simulated()
-async def test_a_repair_that_lacks_space_frees_its_useless_snapshot_for_other_replicas(made, damage):
-    member, (own,) = await damaged_with_room_for(made, 0.5, damage)
-    assert await until(lambda: not member.disk.exists(own), 20)
-    assert not member.node.upkeep.repairs.repaired
-    await free(made)
-    assert await until(lambda: member.node.upkeep.repairs.repaired, 30)
-
-
-@pytest.mark.rotating
-@simulated()
-async def test_a_replica_that_repairs_itself_while_a_download_starts_keeps_its_snapshot(made):
-    await made.write(400, keys=200)
-    await made.rest()
-    member = made.node(follower(made))
-    (hosted,) = member.hosted_all()
-    installer, own = member.node.snapshots.installer, snapshot_file(member, hosted)
-    offered = installer._folder.newest(hosted.partition_id, hosted.replica.replica).manifest
-    member.process.call(partial(hosted.events.damaged, hosted, Damage.STORE, "a row is lost"))
-    assert await until(installer._copier.bulk.locked, 1, step=0.0001)
-    assert hosted.health.is_damaged
-    hosted.replica.snapshots.request_repair(offered.position)
-    download = await installer._begin(hosted, _Fetch(), SnapshotReply(manifest=encode_manifest(offered)))
-    hosted.replica.snapshots.cancel_repair()
-    assert await until(lambda: not hosted.health.is_damaged, 1)
-    assert member.disk.exists(own)
-    assert download is None

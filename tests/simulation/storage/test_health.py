@@ -102,7 +102,7 @@ async def a_restart_does_not_forget_a_verdict(world):
     member.start()
     assert await until(member.hosted_all, 5, step=0.001)
     assert list(map(problem_of, member.hosted_all())) == ["repairing"]
-    assert await until(lambda: member.node.snapshots.installer.installed, 10)
+    assert await until(lambda: member.node.transfers.installer.installed, 10)
 
 
 async def a_verdict_voids_a_running_local_repair(world):
@@ -110,7 +110,7 @@ async def a_verdict_voids_a_running_local_repair(world):
     member.process.call(hosted.events.damaged, hosted, Damage.ROW, "a bit flipped")
     assert await until(member.node.snapshots.copier.bulk.locked, 1, step=0.00001)
     member.process.call(hosted.events.damaged, hosted, Damage.DIVERGED, "it differs")
-    assert await until(lambda: member.node.snapshots.installer.installed, 10)
+    assert await until(lambda: member.node.transfers.installer.installed, 10)
 
 
 async def a_store_serves_no_read_before_it_is_replayed(world):

@@ -54,7 +54,7 @@ def test_an_idle_replica_with_a_trimmed_log_replaces_a_missing_snapshot():
             node.disk.remove(f"data/snapshots/{name}")
         node.start()
         assert await until(lambda: len(node.disk.list("data/snapshots")) == 2, 30)
-        assert node.node.snapshots.installer.installed == 0
+        assert node.node.transfers.installer.installed == 0
 
     run(1, story)
 

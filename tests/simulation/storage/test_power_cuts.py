@@ -126,7 +126,7 @@ def test_snapshots_are_restored_while_the_node_serves(monkeypatch, flipped):
             assert replica_report(hosted, (), {}).trouble == "replaying"
             released.set()
             await recover(world)
-        assert [member.node.snapshots.installer.installed for member in world.cluster.nodes] == [0, flipped, 0]
+        assert [member.node.transfers.installer.installed for member in world.cluster.nodes] == [0, flipped, 0]
 
     run(1, story, expected_errors=("is of no use",))
 

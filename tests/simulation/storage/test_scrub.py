@@ -100,7 +100,7 @@ def test_a_damaged_row_is_never_read_and_comes_back_from_the_snapshot() -> None:
         made.check()
         node = made.node(victim).node
         assert node is not None
-        assert node.snapshots.installer.installed == 0
+        assert node.transfers.installer.installed == 0
 
     run(2, story, scrub_interval=600.0, **SMALL_STORES)
 
@@ -122,7 +122,7 @@ def test_a_replica_whose_snapshot_is_damaged_too_gets_the_leaders() -> None:
         await repaired(made, victim, 3 * FOUND_SECONDS)
         node = made.node(victim).node
         assert node is not None
-        assert node.snapshots.installer.installed == 1
+        assert node.transfers.installer.installed == 1
         await made.settle()
         await made.write(20)
         await made.settle()

@@ -3,33 +3,26 @@
 import asyncio
 import errno
 from functools import partial
-from itertools import pairwise
 from random import Random
-from types import SimpleNamespace
 
 import orjson
 import pytest
 
 from tests.simulation.harness import snapshot_cluster
 from tests.simulation.harness.replicas import MANY, follower, installed, leader, replica
-from tests.simulation.harness.snapshot_cluster import SMALL, SnapshotCluster
+from tests.simulation.harness.snapshot_cluster import SnapshotCluster
 from tests.support.tiers import tiered
 from tests.support.waiting import until
 from trizone.api.http.messages import HttpRequest, HttpResponse
 from trizone.cluster.settings import DEFAULT_LARGE_STORE_BYTES
-from trizone.cluster.wire.replication_pb2 import SnapshotReply
 from trizone.storagenode.replicas.health import Damage
-from trizone.storagenode.snapshots.installer import Installer
-from trizone.storagenode.snapshots.source import IDLE_SECONDS, SnapshotSource
-from trizone.storagenode.snapshots.walking import RowsDamaged
 from trizone.storagenode.storage.generations import Generations
-from trizone.storagenode.storage.snapshot_folder import SnapshotCorrupt
 
 pytestmark = pytest.mark.extended
 
 KEPT_SECONDS = 4.0
 run = partial(snapshot_cluster.run, large_store_bytes=DEFAULT_LARGE_STORE_BYTES)
-"""Large stores would send their files instead, as in `test_pinned_files.py`."""
+"""Large stores keep no snapshots."""
 
 
 def log_size(made: SnapshotCluster, name: str) -> int:
@@ -139,178 +132,6 @@ def test_a_damaged_snapshot_is_found_and_the_state_comes_from_the_leader() -> No
     run(5, story, expected_errors=("is of no use", "has lost its state"))
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("owner", "step", "error"),
-    [
-        (Installer, "_begin", OSError(errno.ENOSPC, "no space")),
-        (Installer, "_store_chunk", OSError(errno.EDQUOT, "quota")),
-        (Installer, "_build_store", OSError(errno.EIO, "I/O error")),
-        (Installer, "_build_store", SnapshotCorrupt(SimpleNamespace(name="new"), 0)),
-        (Installer, "_build_store", RowsDamaged("a row is damaged")),
-    ],
-)
-def test_an_idle_partition_retries_a_failed_installation_less_and_less_often(monkeypatch, owner, step, error):
-    real, times = getattr(owner, step), []
-
-    async def failing(*arguments):
-        times.append(asyncio.get_running_loop().time())
-        if len(times) <= 5:
-            raise error
-        return await real(*arguments)
-
-    async def story(made: SnapshotCluster) -> None:
-        away = await restart_without_state(made)
-        assert await until(lambda: len(times) > 5, 200, step=1)
-        await made.settle()
-        assert [later - earlier for earlier, later in pairwise(times)] == pytest.approx([5, 10, 20, 40, 60], abs=2)
-        assert installed(made, away) == 1
-        await made.check_items()
-
-    monkeypatch.setattr(owner, step, failing)
-    run(5, story, expected_errors=("is of no use", "has lost its state", "could not be kept"))
-
-
-@pytest.mark.rotating
-def test_a_repair_does_not_wait_for_retries_with_a_leader_whose_rows_are_damaged(monkeypatch):
-    real, failures = Installer._build_store, []
-
-    async def story(made: SnapshotCluster) -> None:
-        async def damaged_at_the_leader(installer, hosted, snapshot):
-            if snapshot.manifest.replica == hosted.replica.leader:
-                failures.append(snapshot)
-                raise RowsDamaged("a row is damaged")
-            return await real(installer, hosted, snapshot)
-
-        monkeypatch.setattr(Installer, "_build_store", damaged_at_the_leader)
-        away = await restart_without_state(made)
-        assert await until(lambda: len(failures) == 4, 60, step=1)
-        hosted = replica(made, away)
-        hosted.events.damaged(hosted, Damage.STORE, "a bit flipped")
-        assert await until(lambda: installed(made, away), 10)
-        await made.check_items()
-
-    run(5, story, expected_errors=("is of no use", "has lost its state", "a bit flipped"))
-
-
-def withhold_snapshots(monkeypatch, applies):
-    """Replicas for which `applies` holds never have a snapshot ready. Returns the requests that they put off."""
-    real, requests = SnapshotSource._answer, []
-
-    async def answer(source, hosted, request):
-        if not applies(hosted):
-            return await real(source, hosted, request)
-        requests.append(request)
-        return SnapshotReply(state=SnapshotReply.PREPARING)
-
-    monkeypatch.setattr(SnapshotSource, "_answer", answer)
-    return requests
-
-
-@pytest.mark.rotating
-def test_a_repair_does_not_wait_for_a_leader_that_cannot_take_a_snapshot(monkeypatch):
-    requests = withhold_snapshots(monkeypatch, lambda hosted: hosted.replica.role == "leader")
-
-    async def story(made: SnapshotCluster) -> None:
-        away = await restart_without_state(made)
-        assert await until(lambda: requests, 5)
-        hosted = replica(made, away)
-        hosted.events.damaged(hosted, Damage.STORE, "a bit flipped")
-        assert await until(lambda: installed(made, away), 30, step=0.5)
-        await made.check_items()
-
-    run(5, story, expected_errors=("is of no use", "has lost its state", "a bit flipped"))
-
-
-@pytest.mark.rotating
-def test_a_fetch_that_gets_nothing_makes_way_for_other_partitions(monkeypatch):
-    monkeypatch.setattr("trizone.storagenode.snapshots.installer.FETCHES_MAX", 1)
-
-    async def story(made: SnapshotCluster) -> None:
-        await made.start()
-        await made.node("node-a").crash()
-        await made.write(2 * MANY)
-        await made.rest()
-        own = {each.partition_id for each in made.hosted("node-b")}
-
-        def is_first_asked(hosted):
-            return hosted.partition_id == requests[0].partition if requests else hosted.partition_id in own
-
-        def filled():
-            return sum(each.partition.applied.items > 0 for each in made.hosted("node-a"))
-
-        with monkeypatch.context() as patch:
-            requests = withhold_snapshots(patch, is_first_asked)
-            made.node("node-a").start()
-            assert await until(lambda: requests, 5)
-            assert await until(lambda: filled() == 1, 30, step=0.5)
-        await made.settle()
-        assert filled() == 2
-        made.check()
-
-    run(5, story, partitions=2)
-
-
-@pytest.mark.rotating
-def test_a_download_resumes_after_many_unanswered_calls(monkeypatch):
-    real, chunks = Installer._request_chunk, []
-
-    async def interrupted(installer, hosted, fetch, incoming, chunk):
-        chunks.append(chunk)
-        return None if chunk == 1 and chunks.count(1) < 50 else await real(installer, hosted, fetch, incoming, chunk)
-
-    async def story(made: SnapshotCluster) -> None:
-        await made.start()
-        await made.node("node-a").crash()
-        await made.write(2 * MANY, keys=2 * MANY)
-        await made.write(2 * MANY)
-        await made.rest()
-        made.node("node-a").start()
-        assert await until(lambda: chunks and installed(made, "node-a"), 40, step=0.5)
-        assert chunks.count(1) == 50
-        assert chunks == sorted(chunks)
-
-    monkeypatch.setattr("trizone.storagenode.snapshots.installer.FETCHES_MAX", 1)
-    monkeypatch.setattr(Installer, "_request_chunk", interrupted)
-    run(5, story)
-
-
-@pytest.mark.rotating
-def test_a_repair_keeps_a_snapshot_that_was_installed_while_it_waited(monkeypatch):
-    real = Installer._build_store
-
-    async def damaged_meanwhile(installer, hosted, snapshot):
-        hosted.events.damaged(hosted, Damage.STORE, "a bit flipped")
-        withhold_snapshots(monkeypatch, lambda _: True)
-        return await real(installer, hosted, snapshot)
-
-    async def story(made: SnapshotCluster) -> None:
-        member = made.node(await restart_without_state(made))
-        assert await until(lambda: member.node.upkeep.repairs.repaired, 30, step=0.5)
-        assert any(name.endswith(".data") for name in member.disk.list("data/snapshots"))
-        await made.check_items()
-
-    monkeypatch.setattr(Installer, "_build_store", damaged_meanwhile)
-    run(5, story, expected_errors=("is of no use", "has lost its state", "a bit flipped"))
-
-
-@pytest.mark.rotating
-def test_the_pause_between_the_sources_of_a_repair_does_not_grow(monkeypatch):
-    times = []
-
-    async def failing(*_):
-        times.append(asyncio.get_running_loop().time())
-        raise OSError(errno.ENOSPC, "no space")
-
-    async def story(made: SnapshotCluster) -> None:
-        await damage_a_follower(made, fault=Damage.DIVERGED)
-        assert await until(lambda: len(times) >= 4, 60, step=1)
-        assert times[3] - times[2] == pytest.approx(5, abs=1)
-
-    monkeypatch.setattr(Installer, "_begin", failing)
-    run(5, story, expected_errors=("could not be kept", "a bit flipped"))
-
-
 async def damage_a_follower(made: SnapshotCluster, fault=Damage.STORE) -> str:
     await made.start()
     await made.write(MANY)
@@ -343,53 +164,6 @@ def test_a_store_that_cannot_be_renamed_leaves_no_replica_without_state(monkeypa
 
     monkeypatch.setattr(Generations, "choose", failing)
     run(5, story, expected_errors=("the rename failed", "is of no use", "has lost its state", "a bit flipped"))
-
-
-@pytest.mark.rotating
-def test_a_snapshot_that_a_follower_has_fetched_keeps_the_log_no_longer() -> None:
-    """Nobody asks the node for another one, and the log is trimmed all the same."""
-
-    async def story(made: SnapshotCluster) -> None:
-        await made.start()
-        await made.write(50)
-        away = follower(made)
-        await made.node(away).crash()
-        await made.write(2 * MANY)
-        made.node(away).start()
-        await made.settle()
-        node = made.node(leader(made)).node
-        assert node is not None
-        assert node.snapshots.trimmer.sending
-        await asyncio.sleep(IDLE_SECONDS)
-        await made.rest()
-        assert not node.snapshots.trimmer.sending
-
-    run(16, story)
-
-
-@pytest.mark.rotating
-@pytest.mark.parametrize("hands_over", [False, True])
-def test_a_finished_transfer_does_not_fill_the_log_before_it_times_out(hands_over):
-    async def story(made):
-        await made.start()
-        away = follower(made)
-        await made.node(away).crash()
-        await made.write(2 * MANY)
-        made.node(away).start()
-        await made.settle()
-        source = leader(made)
-        if hands_over:
-            hosted = replica(made, source)
-            now = made.node(source).clock.boottime()
-            hosted.raft.perform(hosted.replica.elections.hand_over(replica(made, away).replica.replica, now))
-            assert await until(lambda: replica(made, away).serving, 5)
-        for _ in range(12):
-            await made.write(MANY // 4)
-            await asyncio.sleep(0.3)
-            assert log_size(made, source) < SMALL["log_bytes_max"]
-        assert made.node(source).node.snapshots.trimmer.sending
-
-    run(16, story)
 
 
 def test_while_a_state_is_made_of_the_log_because_its_snapshot_is_damaged_the_log_stays() -> None:

@@ -112,7 +112,7 @@ async def the_leader_moves_away_and_back(world):
 async def the_store_is_repaired_and_leads_again(world):
     member, hosted = world.node(leader(world)), replica(world, leader(world))
     member.process.call(hosted.events.damaged, hosted, Damage.DIVERGED, "it differs")
-    assert await until(lambda: member.node.snapshots.installer.installed, 20)
+    assert await until(lambda: member.node.transfers.installer.installed, 20)
     await world.settle()
     if leader(world) != member.name:
         await lead_on(world, member.name)

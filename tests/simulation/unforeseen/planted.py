@@ -85,7 +85,7 @@ class BugBed:
         assert {each.work for each in self.incidents()} == {work}
 
     def rebuilds(self):
-        return sum(member.node.snapshots.installer.installed for member in self.cluster.nodes)
+        return sum(member.node.transfers.installer.installed for member in self.cluster.nodes)
 
     async def call(self, operation, table=BAD, **body):
         reply = await self.world.client.call(operation, {"TableName": table, **body})

@@ -108,7 +108,7 @@ class Append(_message.Message):
     def __init__(self, partition: _Optional[int] = ..., from_replica: _Optional[int] = ..., to_replica: _Optional[int] = ..., epoch: _Optional[int] = ..., previous_position: _Optional[int] = ..., previous_epoch: _Optional[int] = ..., commit: _Optional[int] = ..., entries: _Optional[bytes] = ..., lowest: _Optional[bool] = ..., membership: _Optional[bytes] = ..., held: _Optional[int] = ..., lacked: _Optional[int] = ..., lacked_by_live: _Optional[int] = ...) -> None: ...
 
 class SnapshotRequest(_message.Message):
-    __slots__ = ("cluster_id", "from_node", "to_node", "partition", "position", "manifest", "chunk", "commit", "commit_epoch", "damaged", "epoch", "only_if_serving", "pieces", "file")
+    __slots__ = ("cluster_id", "from_node", "to_node", "partition", "position", "manifest", "chunk", "commit", "commit_epoch", "damaged", "epoch", "only_if_serving", "pieces", "file", "advances", "gives_up", "has_alternative", "wants_verdict")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     FROM_NODE_FIELD_NUMBER: _ClassVar[int]
     TO_NODE_FIELD_NUMBER: _ClassVar[int]
@@ -123,6 +123,10 @@ class SnapshotRequest(_message.Message):
     ONLY_IF_SERVING_FIELD_NUMBER: _ClassVar[int]
     PIECES_FIELD_NUMBER: _ClassVar[int]
     FILE_FIELD_NUMBER: _ClassVar[int]
+    ADVANCES_FIELD_NUMBER: _ClassVar[int]
+    GIVES_UP_FIELD_NUMBER: _ClassVar[int]
+    HAS_ALTERNATIVE_FIELD_NUMBER: _ClassVar[int]
+    WANTS_VERDICT_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     from_node: int
     to_node: int
@@ -137,10 +141,14 @@ class SnapshotRequest(_message.Message):
     only_if_serving: bool
     pieces: int
     file: int
-    def __init__(self, cluster_id: _Optional[str] = ..., from_node: _Optional[int] = ..., to_node: _Optional[int] = ..., partition: _Optional[int] = ..., position: _Optional[int] = ..., manifest: _Optional[bytes] = ..., chunk: _Optional[int] = ..., commit: _Optional[int] = ..., commit_epoch: _Optional[int] = ..., damaged: _Optional[bool] = ..., epoch: _Optional[int] = ..., only_if_serving: _Optional[bool] = ..., pieces: _Optional[int] = ..., file: _Optional[int] = ...) -> None: ...
+    advances: bool
+    gives_up: bool
+    has_alternative: bool
+    wants_verdict: bool
+    def __init__(self, cluster_id: _Optional[str] = ..., from_node: _Optional[int] = ..., to_node: _Optional[int] = ..., partition: _Optional[int] = ..., position: _Optional[int] = ..., manifest: _Optional[bytes] = ..., chunk: _Optional[int] = ..., commit: _Optional[int] = ..., commit_epoch: _Optional[int] = ..., damaged: _Optional[bool] = ..., epoch: _Optional[int] = ..., only_if_serving: _Optional[bool] = ..., pieces: _Optional[int] = ..., file: _Optional[int] = ..., advances: _Optional[bool] = ..., gives_up: _Optional[bool] = ..., has_alternative: _Optional[bool] = ..., wants_verdict: _Optional[bool] = ...) -> None: ...
 
 class SnapshotReply(_message.Message):
-    __slots__ = ("state", "manifest", "chunk", "data", "busy", "file", "pieces", "hurries")
+    __slots__ = ("state", "manifest", "chunk", "data", "busy", "file", "pieces", "hurries", "used_bytes", "is_rate_limited", "verdict", "verified_bytes", "is_reluctant")
     class State(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         NONE: _ClassVar[SnapshotReply.State]
@@ -151,6 +159,16 @@ class SnapshotReply(_message.Message):
     PREPARING: SnapshotReply.State
     CHUNK: SnapshotReply.State
     PACED: SnapshotReply.State
+    class Verdict(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = ()
+        UNKNOWN: _ClassVar[SnapshotReply.Verdict]
+        PENDING: _ClassVar[SnapshotReply.Verdict]
+        INTACT: _ClassVar[SnapshotReply.Verdict]
+        DOUBTED: _ClassVar[SnapshotReply.Verdict]
+    UNKNOWN: SnapshotReply.Verdict
+    PENDING: SnapshotReply.Verdict
+    INTACT: SnapshotReply.Verdict
+    DOUBTED: SnapshotReply.Verdict
     STATE_FIELD_NUMBER: _ClassVar[int]
     MANIFEST_FIELD_NUMBER: _ClassVar[int]
     CHUNK_FIELD_NUMBER: _ClassVar[int]
@@ -159,6 +177,11 @@ class SnapshotReply(_message.Message):
     FILE_FIELD_NUMBER: _ClassVar[int]
     PIECES_FIELD_NUMBER: _ClassVar[int]
     HURRIES_FIELD_NUMBER: _ClassVar[int]
+    USED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    IS_RATE_LIMITED_FIELD_NUMBER: _ClassVar[int]
+    VERDICT_FIELD_NUMBER: _ClassVar[int]
+    VERIFIED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    IS_RELUCTANT_FIELD_NUMBER: _ClassVar[int]
     state: SnapshotReply.State
     manifest: bytes
     chunk: int
@@ -167,7 +190,12 @@ class SnapshotReply(_message.Message):
     file: int
     pieces: _containers.RepeatedScalarFieldContainer[bytes]
     hurries: bool
-    def __init__(self, state: _Optional[_Union[SnapshotReply.State, str]] = ..., manifest: _Optional[bytes] = ..., chunk: _Optional[int] = ..., data: _Optional[bytes] = ..., busy: _Optional[bool] = ..., file: _Optional[int] = ..., pieces: _Optional[_Iterable[bytes]] = ..., hurries: _Optional[bool] = ...) -> None: ...
+    used_bytes: int
+    is_rate_limited: bool
+    verdict: SnapshotReply.Verdict
+    verified_bytes: int
+    is_reluctant: bool
+    def __init__(self, state: _Optional[_Union[SnapshotReply.State, str]] = ..., manifest: _Optional[bytes] = ..., chunk: _Optional[int] = ..., data: _Optional[bytes] = ..., busy: _Optional[bool] = ..., file: _Optional[int] = ..., pieces: _Optional[_Iterable[bytes]] = ..., hurries: _Optional[bool] = ..., used_bytes: _Optional[int] = ..., is_rate_limited: _Optional[bool] = ..., verdict: _Optional[_Union[SnapshotReply.Verdict, str]] = ..., verified_bytes: _Optional[int] = ..., is_reluctant: _Optional[bool] = ...) -> None: ...
 
 class SumsRequest(_message.Message):
     __slots__ = ("cluster_id", "from_node", "to_node", "replicas")

@@ -9,7 +9,7 @@ import pytest
 from tests.support.opaque_rows import opaque_rows  # noqa: F401
 from tests.unit.storagenode.storage.copies import fill, read_all, restored, rows
 from tests.unit.storagenode.storage.stores import make_stores
-from trizone.storagenode.storage.lmdb_copy import Unpacker
+from trizone.migration.old_snapshots import Unpacker
 from trizone.storagenode.storage.snapshot_manifest import Manifest, decode_manifest, encode_manifest
 from trizone.storagenode.storage.store import Applied, ReadInterrupted, StoreBroken, WriteBatch
 

@@ -17,4 +17,4 @@ soon_shown
 
 mv data/nodes/us-east-1c-1 damaged-node
 trizone fault clear
-soon_shown
+soon_shown '[0-9.]+ MB/s'

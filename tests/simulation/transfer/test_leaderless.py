@@ -1,4 +1,4 @@
-"""A replica without state gets a snapshot although its partition has no leader."""
+"""A replica without state gets a peer's file although its partition has no leader."""
 
 import pytest
 
@@ -6,7 +6,7 @@ from tests.simulation.harness.replicas import MANY, follower, installed, leader,
 from tests.simulation.harness.snapshot_cluster import run
 from tests.support.waiting import until
 from trizone.cluster.wire.replication_pb2 import SnapshotReply
-from trizone.storagenode.snapshots.source import SnapshotSource
+from trizone.storagenode.transfer.sender import Sender
 
 
 @pytest.mark.extended
@@ -14,7 +14,7 @@ from trizone.storagenode.snapshots.source import SnapshotSource
 @pytest.mark.parametrize("restarts", [False, True])
 def test_the_longest_log_and_the_only_state_are_on_different_nodes(monkeypatch, restarts):
     """Without a restart, the replica still remembers its dead leader."""
-    answer, slow = SnapshotSource._answer, []
+    answer, slow = Sender._answer, []
 
     async def slowly(source, hosted, request):
         return SnapshotReply(state=SnapshotReply.PACED) if hosted in slow else await answer(source, hosted, request)
@@ -25,11 +25,9 @@ def test_the_longest_log_and_the_only_state_are_on_different_nodes(monkeypatch, 
         await made.rest()
         first, empty = made.node(leader(made)), made.node(follower(made))
         (behind,) = (each for each in made.cluster.nodes if each not in (first, empty))
-        slow.append(replica(made, first.name))
+        slow.extend(replica(made, each.name) for each in (first, behind))
         await empty.crash(power_lost=True)
         empty._forget_stores()
-        for name in empty.disk.list("data/snapshots"):
-            empty.disk.remove(f"data/snapshots/{name}")
         empty.start()
         assert await until(lambda: any(each.lifecycle.store_state.is_fetching for each in empty.hosted_all()), 10)
         await behind.crash()
@@ -48,5 +46,5 @@ def test_the_longest_log_and_the_only_state_are_on_different_nodes(monkeypatch, 
         made.check()
         await made.check_items()
 
-    monkeypatch.setattr(SnapshotSource, "_answer", slowly)
-    run(5, story, expected_errors=("has lost its state",))
+    monkeypatch.setattr(Sender, "_answer", slowly)
+    run(6, story, expected_errors=("has lost its state",))
