@@ -121,7 +121,7 @@ class Compactor:
             for hosted in filter(_may_begin, self._parts.replicas):
                 with containing(hosted, ReplicaWork.SNAPSHOT):
                     if hosted.store.space().file > SPARSE_BYTES:
-                        await self._tend(hosted, tends_sparse=not is_rebuilding)
+                        await self._tend(hosted, tends_sparse=not (is_rebuilding or _awaits_encryption(hosted)))
 
     async def _tend(self, hosted: HostedReplica, *, tends_sparse: bool) -> None:
         """Sample and compact a store, as far as either is due."""
@@ -183,6 +183,12 @@ class Compactor:
 def _sizes_of(hosted: HostedReplica) -> _Sizes:
     space = hosted.store.space()
     return _Sizes(space.file, space.live, hosted.partition.applied.size)
+
+
+def _awaits_encryption(hosted: HostedReplica) -> bool:
+    """Return whether the store is about to be copied anyway, which packs its rows just as well."""
+    schema = hosted.partition.applied_schema
+    return schema is not None and schema.encryption is not None and not hosted.store.encrypted
 
 
 def _may_compact(hosted: HostedReplica) -> bool:

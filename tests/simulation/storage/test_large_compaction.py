@@ -109,3 +109,21 @@ def test_a_sample_that_meets_damage_is_not_repeated_and_compacts_nothing(samples
 
     samples.side_effect = StoreBroken("page 7 has a damaged header")
     run(1, story, **SETTINGS)
+
+
+@pytest.mark.rotating
+def test_a_sparse_store_that_is_about_to_be_encrypted_is_not_copied_twice():
+    async def story(world):
+        await fill_and_delete(world)
+        world.cluster.keys.configured = True
+        for member in (world.cluster.auto_admin, *world.cluster.nodes):
+            await member.crash()
+        world.cluster.start()
+        await world.settle()
+        full = file_bytes(world)
+        with patch("trizone.storagenode.upkeep.encrypting._may_rewrite", return_value=False):
+            await asyncio.sleep(2 * AT_REST_S)
+        assert await until(lambda: replica(world, NODE).store.encrypted, 10)
+        assert (compacted(world), file_bytes(world) < 0.6 * full) == (0, True)
+
+    run(1, story, **SETTINGS)
