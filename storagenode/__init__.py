@@ -2,13 +2,13 @@
 
 A node has one write-ahead log for all its replicas, and one store for each full replica. A write is acknowledged only
 once a majority of its partition's voters have flushed it to their logs. Stores follow the log, and can be rebuilt from
-it and a snapshot.
+it and a checkpoint.
 
 The folders are layers, listed here from the lowest. Each imports only those before it.
 
 - `core/`: the types and errors that all share.
 - `log/`: the write-ahead log.
-- `storage/`: the stores and their snapshot files.
+- `storage/`: the stores, their checkpoints and generations.
 - `state/`: a partition's deterministic state machine.
 - `connections/`: routers' streams, their queued requests and their replies.
 - `vectors/`: vector searches.
@@ -16,7 +16,7 @@ The folders are layers, listed here from the lowest. Each imports only those bef
 - `space/`: disk space.
 - `replicas/`: Raft, connected to timers, peers and the log.
 - `impairment/`: the detection that this node works badly.
-- `snapshots/`: taking snapshots, and trimming the log.
+- `trimming/`: trimming the log behind the stores' checkpoints.
 - `transfer/`: sending a store to a peer, and installing it.
 - `splits/`: splitting partitions.
 - `upkeep/`: time to live, scrubbing, repair and other maintenance.

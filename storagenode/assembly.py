@@ -12,11 +12,14 @@ from trizone.cluster.identity.checked_transport import CheckedTransport
 from trizone.cluster.net.link_probes import NODE_PROBE
 from trizone.cluster.requests.executor import Executor as RequestExecutor
 from trizone.cluster.requests.pushed_catalog import PushedCatalog
+from trizone.cluster.runtime.pace import Pace
+from trizone.cluster.settings import DEFAULT_SNAPSHOT_BYTES_PER_SECOND
 from trizone.storagenode.connections.load import ServingLoad
 from trizone.storagenode.control.assembly import Control
 from trizone.storagenode.control.catalog_updates import CatalogUpdates
 from trizone.storagenode.control.catalog_writer import CatalogWriter
 from trizone.storagenode.control.rejoining import RemovalWatch
+from trizone.storagenode.core.load_level import NodeJob
 from trizone.storagenode.core.local_catalog import LocalCatalog
 from trizone.storagenode.endpoints import Endpoints
 from trizone.storagenode.events import NodeEvents
@@ -30,11 +33,11 @@ from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.replicas.replacing.live_copy import LiveCopies
 from trizone.storagenode.seams import Seams
 from trizone.storagenode.serving.assembly import Serving
-from trizone.storagenode.snapshots.snapshots import Snapshots
 from trizone.storagenode.splits.participants import METHOD as SPLIT_METHOD
 from trizone.storagenode.splits.splits import Splits
 from trizone.storagenode.transfer.calls import METHOD as SNAPSHOT_METHOD
 from trizone.storagenode.transfer.transfers import Transfers
+from trizone.storagenode.trimming.trimming import Trimming
 from trizone.storagenode.upkeep.disk_meter import DiskMeter
 from trizone.storagenode.upkeep.encrypting import Encrypting
 from trizone.storagenode.upkeep.load_checks import LoadChecks
@@ -78,14 +81,16 @@ class Assembly:
         settings, clock = parts.settings, parts.clock
         catalog = PushedCatalog(parts.topology)
         self.calls = RequestExecutor(parts.transport, catalog, clock, settings.cluster_id, name=settings.name)
-        self.snapshots = Snapshots(parts)
-        self.transfers = Transfers(parts, self.snapshots)
-        self.copies = LiveCopies(parts, self.snapshots.pace)
+        self.trimming = Trimming(parts)
+        self.pace = _copy_pace(parts, self.trimming.trimmer.is_urgent)
+        self.transfers = Transfers(parts, self.pace, self.trimming.trimmer)
+        self.copies = LiveCopies(parts, self.pace)
         shard_seconds = settings.stream_shard_seconds
         rollover = ShardRollover(clock, parts.replicas.__iter__, shard_seconds, settings.stream_retention)
         self.upkeep = NodeUpkeep(
             parts,
-            self.snapshots,
+            self.trimming.trimmer,
+            self.pace,
             self.transfers,
             self.copies,
             self.calls,
@@ -101,11 +106,11 @@ class Assembly:
         blame = self.impairment.blame
         self.feeds = Feeds(parts, self.calls, self.report_soon, scratch, blame, self.upkeep.stale_items, rollover)
         beat_soon = self.replication.elections.beat_soon
-        self.splits = Splits(parts, self.snapshots.copier, self.copies, lambda: self.registry, beat_soon)
-        self.encrypting = Encrypting(parts, self.snapshots, self.copies)
+        self.splits = Splits(parts, self.copies, lambda: self.registry, beat_soon)
+        self.encrypting = Encrypting(parts, self.copies)
         self.loops += [
             self.encrypting.run,
-            *self.snapshots.loops,
+            *self.trimming.loops,
             *self.transfers.loops,
             partial(parts.space.run, parts.executor, lambda: parts.log.new_segment_bytes),
             *self.upkeep.loops,
@@ -115,11 +120,11 @@ class Assembly:
     def _build_registry(self, parts: NodeParts, seams: Seams, catalog: LocalCatalog) -> None:
         settings, readers, session = parts.settings, self.feeds.loop, self.control.session
         self.events: NodeEvents = NodeEvents(
-            parts, self.replication, self.control, readers, self.snapshots, self.transfers, self.splits, self.upkeep
+            parts, self.replication, self.control, readers, self.trimming, self.transfers, self.splits, self.upkeep
         )
         saving = seams.log_executor if settings.ephemeral else seams.executor  # without syncs, it needs no thread
         writer = CatalogWriter(seams.disk, settings.data, parts.space, saving, parts.clock)
-        self.registry: Replicas = Replicas(parts, self.events, writer.saved, seams.restored_at_start_bytes)
+        self.registry: Replicas = Replicas(parts, self.events, writer.saved)
         self.catalog_updates = CatalogUpdates(
             parts, catalog, self.registry, writer, parts.usage.meters, self.splits.coordinator, readers, session
         )
@@ -151,3 +156,10 @@ class Assembly:
         """Report to auto-admin without waiting for the next interval."""
         self.control.reports.replicas.touch_all()
         self.control.session.changed()
+
+
+def _copy_pace(parts: NodeParts, is_urgent: Callable[[], bool]) -> Pace:
+    """Return the rate limit that all copies of stores share. It binds an idle node only if the operator has set it."""
+    rate, job = parts.settings.snapshot_bytes_per_second, NodeJob.SNAPSHOTS
+    is_set = rate != DEFAULT_SNAPSHOT_BYTES_PER_SECOND
+    return Pace(rate, parts.clock, lambda: parts.level.slows(job), job.rate, is_urgent=is_urgent, limits_idle=is_set)

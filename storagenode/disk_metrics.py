@@ -19,7 +19,7 @@ def disk_metrics(use: NodeDiskUse | None) -> Iterable[Metric]:
     used = GaugeMetricFamily("trizone_storagenode_disk_used_bytes", "Bytes of the node's folder.", labels=("kind",))
     stored = GaugeMetricFamily(
         "trizone_storagenode_table_stored_bytes",
-        "Bytes of a table's stores and snapshots on the disk, with those of its indexes.",
+        "Bytes of a table's stores on the disk, with those of its indexes.",
         labels=("table",),
     )
     divided = GaugeMetricFamily(

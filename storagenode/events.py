@@ -23,9 +23,9 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.loader import EntryLoader
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.thrifty import ThriftySending
-from trizone.storagenode.snapshots.snapshots import Snapshots
 from trizone.storagenode.splits.splits import Splits
 from trizone.storagenode.transfer.transfers import Transfers
+from trizone.storagenode.trimming.trimming import Trimming
 from trizone.storagenode.upkeep.upkeep import NodeUpkeep
 
 
@@ -38,7 +38,7 @@ class NodeEvents:
         replication: Replication,
         control: Control,
         readers: ReaderLoop,
-        snapshots: Snapshots,
+        trimming: Trimming,
         transfers: Transfers,
         splits: Splits,
         upkeep: NodeUpkeep,
@@ -51,7 +51,7 @@ class NodeEvents:
         self._session = control.session
         self._readers = readers
         self._installer = transfers.installer
-        self._slowest = snapshots.slowest
+        self._slowest = trimming.slowest
         self._repairs = upkeep.repairs
         self._participants = splits.participants
         self._coordinator = splits.coordinator

@@ -72,7 +72,7 @@ class StorageNodeMetrics(Collector):
         yield from disk_metrics(node.assembly.disk_meter.latest)
         yield from impairment_metrics(node)
         yield from paging_metrics(node)
-        yield _counter("snapshots_taken", "Snapshots taken.", node.snapshots.copier.taken)
+        yield _counter("snapshots_taken", "Checkpoints taken.", node.upkeep.checkpointing.taken)
         yield _counter(
             "snapshots_installed", "Replicas brought back by a snapshot.", node.transfers.installer.installed
         )
@@ -126,14 +126,14 @@ def _info(node: StorageNode) -> GaugeMetricFamily:
 
 
 def _snapshot_metrics(node: StorageNode) -> Iterable[Metric]:
-    """Yield the largest amount of log that any replica would have to replay, and the time of the last snapshot."""
-    logged = [node.snapshots.copier.logged_since(hosted.partition_id) for hosted in node.replicas]
-    yield _gauge("log_since_snapshot_bytes_max", "Log since the last snapshot of a replica.", max(logged, default=0))
-    taken = node.snapshots.copier.last_taken_at
+    """Yield the largest amount of log that any replica would have to replay, and the time of the last checkpoint."""
+    logged = [node.upkeep.checkpointing.logged_since(hosted.partition_id) for hosted in node.replicas]
+    yield _gauge("log_since_snapshot_bytes_max", "Log since a replica's last checkpoint.", max(logged, default=0))
+    taken = node.upkeep.checkpointing.last_taken_at
     age = -1.0 if taken is None else node.clock.boottime() - taken
-    yield _gauge("last_snapshot_age_seconds", "Since the last snapshot was taken; -1: none was yet.", age)
+    yield _gauge("last_snapshot_age_seconds", "Since the last checkpoint; -1: none was taken yet.", age)
     at = 0.0 if taken is None else round(node.clock.wall() - age)
-    yield _gauge("last_snapshot_timestamp_seconds", "Unix time of the last snapshot; 0: none since the start.", at)
+    yield _gauge("last_snapshot_timestamp_seconds", "Unix time of the last checkpoint; 0: none since the start.", at)
 
 
 def _index_metrics(lags: list[IndexLag]) -> Iterable[Metric]:

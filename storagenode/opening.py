@@ -10,6 +10,7 @@ from trizone.cluster.identity.checked_transport import CheckedTransport
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.migration.level_floor import is_lifted
+from trizone.migration.snapshot_folder import SnapshotFolder
 from trizone.replication.roll_call import RUN_BITS
 from trizone.replication.timing import Timing
 from trizone.storagenode.capacity.reporter import UsageReporter
@@ -43,7 +44,6 @@ from trizone.storagenode.storage.catalog_copy import load_catalog
 from trizone.storagenode.storage.custody import Custody
 from trizone.storagenode.storage.large_stores import LargeStores
 from trizone.storagenode.storage.paging.fetcher import PageFetcher
-from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.storage.stop_files import LastStop
 
 
@@ -71,9 +71,7 @@ def open_parts(
     log, recovered, stop = open_log(disk, settings, identity, seams.stores, counts)
     opened.callback(log.close)
     copy = "" if settings.ephemeral else last_copy(disk, data)
-    folder = SnapshotFolder(disk, f"{data}/snapshots")
-    folder.open()
-    review_stores(disk, data, stop, recovered, custody := Custody(seams.stores, folder, log))
+    review_stores(disk, data, stop, recovered, seams.stores, custody := Custody(seams.stores, log))
     plain = PlainData(disk, data, is_watched=seams.ring is not None, is_new=identity.incarnation == 1)
     catalog.topology = load_catalog(disk, data)
     random = Random(seams.random.below(1 << 62))
@@ -105,7 +103,7 @@ def open_parts(
         level=load.level,
         space=space,
         stores=seams.stores,
-        folder=folder,
+        old_snapshots=SnapshotFolder(disk, data),
         custody=custody,
         health_file=HealthFile(disk, data, space),
         log=log,

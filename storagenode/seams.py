@@ -41,8 +41,6 @@ class Seams:
     """
     checkpoints: Schedule = field(default_factory=Schedule)
     """Decides when a store saves a state to which it can return after a power cut."""
-    restored_at_start_bytes: int = 32 << 20
-    """The bytes of lost stores that a start restores from snapshots. The others are restored while the node serves."""
     on_error: Callable[[Exception], None] = tell_tests
     """Hears of each unforeseen error that the node has kept to one replica."""
     room_executor: BlockingExecutor | None = None

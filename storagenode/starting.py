@@ -2,8 +2,8 @@
 
 `StorageNode.start` runs its recovery, which calls `open_log` and then `review_stores`, inside `when_there_is_room`.
 
-Only the log is synced with every write. So after a power cut or repeated crashes, which the markers of `stop_files`
-reveal, the stores are *untrusted*. The log itself is checked against `FlushCounts`, a separate file that counts its
+Only the log is synced with every write, so the stores return to their checkpoints. The markers of `stop_files` reveal
+a power cut or repeated crashes. The log itself is checked against `FlushCounts`, a separate file that counts its
 flushes. `identity.incarnation` counts the node's starts, from 1.
 
 On a full disk, space comes from the *ballast*, a file allocated in advance for this purpose, and from the *trash*,
@@ -22,6 +22,7 @@ from trizone.cluster.flush_counts import FlushCounts
 from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.settings import StorageNodeSettings
+from trizone.migration.old_stores import convert_stores
 from trizone.storagenode.core.identity import Identity
 from trizone.storagenode.core.log_errors import LogBroken, LogContradicted, LogCorrupt, LogError, LogForgotten, LogFull
 from trizone.storagenode.core.store_errors import StoreFull, is_out_of_space
@@ -73,15 +74,18 @@ def open_log(
     return log, recovered, stop
 
 
-def review_stores(disk: Disk, data: str, stop: LastStop, recovered: Recovered, custody: Custody) -> None:
-    """Roll back or discard the untrusted stores, and record this start. Raises OSError.
+def review_stores(
+    disk: Disk, data: str, stop: LastStop, recovered: Recovered, stores: Stores, custody: Custody
+) -> None:
+    """Return the stores to their checkpoints, discard the untrusted ones, and record this start. Raises OSError.
 
     It follows the check of the log, since the stores of a node that has lost its log may be the last copy.
     """
     if stop is LastStop.KEEPS_CRASHING:
-        _log.error("the process crashed again and again: its small stores are rebuilt, and its large ones verified")
+        _log.error("the process crashed again and again: its stores are verified")
     custody.adopt_generations(recovered.replicas)
     checks_pages = suspects_pages(disk, data, stop)
+    convert_stores(disk, data, stores, recovered.replicas, stop, checks_pages=checks_pages)
     kept = custody.review(stop, checks_pages=checks_pages)
     unchecked = set(kept) if checks_pages else set()
     if stop is LastStop.MACHINE_CRASHED:

@@ -15,12 +15,14 @@ from dataclasses import asdict
 from itertools import groupby
 from pathlib import Path
 from typing import Final
+from unittest.mock import patch
 
 from bench.cost.bytecodes import BytecodeCounter
 from bench.cost.cluster import Clients, count_io, hide_machine, make_cluster
 from bench.cost.counts import COUNTS, Cost, Costs
 from bench.cost.workloads import DEFAULT, WORKLOADS, ClusterSetup, Requests
 from tests.support.simulated.virtual_loop import run_virtual
+from trizone.storagenode.replicas.applier import Applier
 
 IGNORED_MODULES: Final = (
     "bench.",
@@ -89,7 +91,9 @@ async def _measure(name: str, clients: Clients, io_counts: Counter[str]) -> Cost
     with bytecodes.counting():
         for wave in waves:
             await clients.send(wave, workload.pause_s)
-        await asyncio.sleep(FOLLOWERS_APPLY_S)
+        # A busy store would leave its last writes to the next workload. Up to 0.7.0 there is no such method.
+        with patch.object(Applier, "_gathers_more", lambda *_: False, create=True):
+            await asyncio.sleep(FOLLOWERS_APPLY_S)
 
     functions = bytecodes.by_function()
     totals = io_counts + Counter(bytecodes=functions.total())

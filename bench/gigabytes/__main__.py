@@ -22,7 +22,7 @@ SETTINGS = ("log_keep_seconds=10", "splits_at_once=0")
 """The first shortens the waits for trimming. The second keeps the same partitions at all sizes."""
 GIGABYTES_MIN = 0.001
 DISK_PER_GIGABYTE, DISK_FIXED_GIGABYTES = 22, 2
-"""Three nodes with stores, snapshots, logs and copies in the making, and the archive."""
+"""Three nodes with stores, logs and copies in the making, and the archive."""
 
 
 def measure(source: Path, gigabytes: float, names: Collection[str], options: argparse.Namespace) -> Figures:

@@ -55,7 +55,7 @@ class Steps:
         _say("", f"{rate:,.0f} items a second; the load generator took {own_cpu:.1f} s of CPU")
 
     def rest(self) -> None:
-        """Wait for the snapshots and syncs that the load has left, then measure writes, disk and memory."""
+        """Wait for the checkpoints and syncs that the load has left, then measure writes, disk and memory."""
         with self._timed("rest"):
             self._wait_for_rest()
         totals, put = self._cluster.meter.totals(), self._bytes * len(self._cluster.nodes)
@@ -95,10 +95,8 @@ class Steps:
             wait_for_first_replica(node)
             self._wait_for_replicas()
         os.sync()
-        stores, snapshots = (_copy(node / name, self._cluster.data.parent) for name in ("partitions", "snapshots"))
-        self.figures["copy"] = stores[1] + snapshots[1]
-        each = (f"{size / 1e6:,.0f} MB in {seconds:.2f} s" for size, seconds in (stores, snapshots))
-        _say("copy", "stores {}, snapshots {}".format(*each))
+        size, self.figures["copy"] = _copy(node / "partitions", self._cluster.data.parent)
+        _say("copy", f"{size / 1e6:,.0f} MB in {self.figures['copy']:.2f} s")
 
     def busy_rebuild(self) -> None:
         """Compare clients' latency before and during a rebuild. They stop early if it is long."""
@@ -251,7 +249,7 @@ def back_up(endpoint: str, table: str) -> str:
 def wait_for_first_replica(node: Path) -> None:
     """Wait until an emptied node has begun to rebuild."""
     began = time.monotonic()
-    wait_until(lambda: any(files_in(node / "partitions")) or any(files_in(node / "snapshots")), "a rebuild")
+    wait_until(lambda: any(files_in(node / "partitions")), "a rebuild")
     _say("", f"the empty node began its first replica after {time.monotonic() - began:.1f} s")
 
 

@@ -33,7 +33,6 @@ ENDPOINT = "http://{}:{}".format(*LISTEN[ROUTER])
 TIMEOUT_S = 60
 NO_UPKEEP = {
     "scrub_bytes_per_second": 1,
-    "snapshot_log_bytes": 1 << 40,
     "ttl_sweep_interval": 10**6,
     "stream_retention": 10**8,
 }

@@ -23,7 +23,7 @@ class NodeCounters:
         self._seen_events: dict[str, float] = {}
 
     def take_events(self) -> dict[str, float]:
-        """Return the snapshots, impairments and changes of leader since the last call."""
+        """Return the checkpoints, impairments and changes of leader since the last call."""
         before, self._seen_events = self._seen_events, self._events()
         return _difference(self._seen_events, before)
 
@@ -58,8 +58,8 @@ class NodeCounters:
     def _events(self) -> dict[str, float]:
         logs = "".join(map(self.cluster.log, self.cluster.nodes))
         changes = {cause: logs.count(PREFIX + cause) for cause in CAUSES}
-        snapshots = sum(self.cluster.metric("snapshots_taken_total"))
-        return {"snapshots": snapshots, "impairments": logs.count(" is impaired ("), **changes}
+        checkpoints = sum(self.cluster.metric("snapshots_taken_total"))
+        return {"checkpoints": checkpoints, "impairments": logs.count(" is impaired ("), **changes}
 
     def _heap_mb(self) -> float:
         return max(anonymous_megabytes([pid]) for pid in self.cluster.node_pids)

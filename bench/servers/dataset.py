@@ -30,7 +30,7 @@ IMAGE_FACTOR, VOLUME_FACTOR, VOLUME_BYTES_MIN = 5, 20, 4 << 30
 """For each byte of items, a loaded image takes up to so many on the disk, and has room for so many."""
 SEGMENT_MIB_MAX = 64
 ITEMS_BYTES_MIN = 2_000_000
-"""Less would not fill a segment of the log, so there would be no snapshots."""
+"""Less would not fill a segment of the log, so it would not be trimmed."""
 
 
 @dataclass(frozen=True)
@@ -91,7 +91,7 @@ class Dataset:
     def _load(self, cluster: ServerCluster) -> None:
         """Fill the tables, and leave the nodes as they are at rest: with a short log."""
         segment_bytes = self.segment_bytes
-        settings = {"log_segment_bytes": segment_bytes, "snapshot_log_bytes": segment_bytes, "log_keep_seconds": 1}
+        settings = {"log_segment_bytes": segment_bytes, "log_keep_seconds": 1}
         with cluster.running(settings):
             prepare(ENDPOINT, SMALL)
             _fill(self.table(SMALL))

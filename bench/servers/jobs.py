@@ -35,24 +35,10 @@ def _scrub(cluster: ServerCluster, _: int) -> Progress:
         time.sleep(POLL_S)
 
 
-def _remove_snapshots(cluster: ServerCluster, settings: dict[str, object]) -> None:
-    """Make the nodes take new snapshots, as they do for a small store with a trimmed log and none."""
-    for node in NODES:
-        shutil.rmtree(cluster.folder / node / "data/snapshots")
-        if "0.7.0" in (cluster.folder / node / "data/identity.json").read_text():  # older releases lack the setting
-            settings["large_store_bytes"] = 1 << 50
-
-
-def _snapshots(cluster: ServerCluster, _: int) -> Progress:
-    trimmed = sum(position > 1 for position in cluster.metric("replica_first_position"))
-    yield from _waiting(lambda: sum(cluster.metric("snapshots_taken_total")) >= trimmed)
-    yield max(cluster.metric("items"))
-
-
 def _remove_state(cluster: ServerCluster, _: Mapping[str, object]) -> None:
     """Leave one node only its trimmed log, so that it must fetch its replicas from their leaders."""
-    for name in ("partitions", "snapshots"):
-        shutil.rmtree(cluster.folder / REBUILT / "data" / name)
+    shutil.rmtree(cluster.folder / REBUILT / "data/partitions")
+    shutil.rmtree(cluster.folder / REBUILT / "data/snapshots", ignore_errors=True)  # of releases up to 0.7.0
 
 
 def _start_rebuilt(cluster: ServerCluster, memory_mib: int) -> None:
@@ -200,7 +186,6 @@ class ServerJob(NamedTuple):
 
 JOBS = {
     "scrub": ServerJob(_scrub, upkeep=("scrub_bytes_per_second",), counts_start=False),
-    "snapshots": ServerJob(_snapshots, upkeep=("snapshot_log_bytes",), prepare=_remove_snapshots),
     "rebuild": ServerJob(_rebuild, prepare=_remove_state, late=REBUILT, begin=_start_rebuilt),
     "backup": ServerJob(_backup),
     "split": ServerJob(_split),

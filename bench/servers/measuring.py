@@ -25,8 +25,8 @@ from bench.servers.tables import LARGE
 from bench.servers.volumes import volume
 
 COLD_START = "cold-start"
-"""Gets from the moment when the cluster serves, while its nodes scrub and take snapshots as they do by default."""
-COLD_START_UPKEEP = ("scrub_bytes_per_second", "snapshot_log_bytes")
+"""Gets from the moment when the cluster serves, while its nodes scrub as they do by default."""
+COLD_START_UPKEEP = ("scrub_bytes_per_second",)
 LIGHT_REQUESTS_PER_SECOND = 100
 WARM_UP_SHARE = 0.2
 CHANGES_MEMORY_SHARE = 0.25

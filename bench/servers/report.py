@@ -42,7 +42,7 @@ COST = {
 }
 EVENTS = {
     name: name.replace("_", " ")
-    for name in ("failures", "small_failures", "unfinished", "snapshots", "impairments", *CAUSES)
+    for name in ("failures", "small_failures", "unfinished", "checkpoints", "impairments", *CAUSES)
 }
 """These are summed over the rounds, because a median would hide a rare one."""
 _BRIEF = (

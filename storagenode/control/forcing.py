@@ -46,7 +46,7 @@ class Forcing:
             replica.snapshots.forget_leader()
         elif replica.membership.version < order.version:
             _log.warning("partition %d goes on alone from position %d", hosted.partition_id, replica.last_position)
-            if hosted.health.faults - {Damage.SNAPSHOT} == {Damage.DIVERGED}:
+            if hosted.health.faults == {Damage.DIVERGED}:
                 hosted.lifecycle.set_health(WHOLE)  # the replicas from which it differed are gone
             member = Member(replica.replica, self._parts.identity.node)
             epoch, now = max(order.epoch, replica.epoch + AHEAD), self._parts.clock.boottime()

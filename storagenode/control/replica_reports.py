@@ -35,7 +35,7 @@ def problem_of(hosted: HostedReplica) -> ReplicaProblem | None:
     """Return the first reason for which the replica does not work, or None if it works."""
     replica = hosted.replica
     state = hosted.health.state
-    if hosted.lifecycle.awaits_restore or hosted.health.is_only_unchecked:  # the start has left its store for later
+    if hosted.health.is_only_unchecked:  # the start has left its store for later
         return ReplicaProblem.REPLAYING
     problems = {
         ReplicaProblem.HALTED: hosted.is_halted,
@@ -119,15 +119,13 @@ def _is_restoring(hosted: HostedReplica) -> bool:
     """Return whether a replica without a state may yet get one from the files on its own node."""
     state = hosted.lifecycle.store_state
     is_repairing = hosted.health.state is HealthState.REPAIRING and not hosted.store.is_stand_in
-    return state.is_postponed or state.cause is not None or is_repairing or hosted.lifecycle.awaits_verification
+    return state.cause is not None or is_repairing or hosted.lifecycle.awaits_verification
 
 
 def _detail(hosted: HostedReplica, problem: ReplicaProblem | None) -> str:
     """Return an explanation of the replica's problem for the operator, or "" if there is none."""
     if problem in (ReplicaProblem.HALTED, ReplicaProblem.FAILING):
         return error_detail(*hosted.errors.incidents[0])
-    if hosted.lifecycle.awaits_restore:
-        return "its store is being restored from its snapshot"
     if hosted.health.is_only_unchecked:
         return "the pages of its store are being checked after a crash"
     if hosted.lifecycle.awaits_verification:

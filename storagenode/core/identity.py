@@ -137,11 +137,16 @@ def start_identity(
         identity = Identity(cluster_id, random_id(random), 1, began_with_room=True)
     else:
         identity = _next(directory, content, cluster_id)
-        if not identity.keeps_checkpoints:
+        if has_outdated_records(identity, content):
             forget_checkpoints()
     identity = msgspec.structs.replace(identity, keeps_checkpoints=True, lease=lease)
     _write(disk, directory, identity, _marks_in(content))
     return identity
+
+
+def has_outdated_records(identity: Identity, content: bytes) -> bool:
+    """Return whether a release without checkpoints ran last, given the file's content. None opens a marked folder."""
+    return not identity.keeps_checkpoints and _UPGRADED not in _marks_in(content)
 
 
 def give_up(disk: Disk, directory: str) -> GivenUpError:

@@ -38,7 +38,7 @@ class NodeJob(Enum):
     BACKGROUND_REQUESTS = "requests of backups, exports and loads", LoadLevel.PEERS, 0.25, 1
     OWN_JOBS = "index backfills and checks of loaded tables", LoadLevel.PEERS, 0.25, 1
     LIVE_COPIES = "copies of rows for splits and encryption", LoadLevel.PEERS, 0.25, 1
-    SNAPSHOTS = "snapshots, rebuilds, repairs, compaction and copies of rows", LoadLevel.LOADED, 1, BUSY_RATE
+    SNAPSHOTS = "rebuilds, repairs, compaction and copies of rows", LoadLevel.LOADED, 1, BUSY_RATE
     SCRUB = "the scrub", LoadLevel.LOADED, 1, BUSY_RATE
     BACKUPS = "backups", LoadLevel.BUSY, 1, BUSY_RATE  # auto-admin applies this rate
     SEARCHES = "vector searches, which then use one thread", LoadLevel.LOADED, 1, 1

@@ -28,7 +28,6 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
 from trizone.storagenode.space.growth import Ceiling, GrowthJudge, StoreSize, budget_of
-from trizone.storagenode.storage.custody import is_relied_on
 
 FILE_NAME: Final = "room"
 QUIET_INTERVAL_S: Final = 2.0
@@ -37,7 +36,7 @@ BURST_BYTES: Final = 256 << 20
 BURST_INTERVAL_S: Final = 0.025
 """With so few free bytes, the log's growth is looked at this often."""
 COST_PER_BYTE: Final = 8
-"""A byte that is logged or stored costs at most half of this in slack: itself, its snapshot, and two copies."""
+"""A byte that is logged or stored costs at most half of this in slack: itself, a pinned page, and two copies."""
 
 _log = logging.getLogger(__name__)
 
@@ -116,16 +115,11 @@ class RecoveryRoom:
     def _size_of(self, hosted: HostedReplica, topology: Topology) -> StoreSize:
         table = topology.table(hosted.table_id)
         owner = hosted.table_id if table is None else table.index_of or table.id
-        if not hosted.allows(StorePurpose.SNAPSHOT):  # it has no rows, or is about to get others
+        if not hosted.allows(StorePurpose.RELEASE):  # it has no rows, or is about to get others
             return StoreSize(hosted.partition_id, owner, 0, 0, is_settled=False)
         file, live = hosted.store.space()
-        snapshot = self._parts.folder.newest(hosted.partition_id, hosted.replica.replica)
-        if is_relied_on(hosted.store):
-            owed = 0 if snapshot is None else -snapshot.manifest.size
-        else:
-            owed = live if snapshot is None else max(0, live - snapshot.manifest.content_bytes)
         is_shared = table is not None and table.internal == ledger.PURPOSE
-        return StoreSize(hosted.partition_id, owner, file, live, owed, hosted.health == WHOLE, is_shared)
+        return StoreSize(hosted.partition_id, owner, file, live, hosted.health == WHOLE, is_shared)
 
     def _publish(self) -> None:
         """Tell the peers which tables are blamed, if that has changed."""

@@ -20,7 +20,7 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.space.admission import quorum_has_room
 
 LOG_TOO_LARGE: Final = (
-    "The log of a storage node is larger than log_bytes_max: only reads and deletes are served until snapshots trim it"
+    "The log of a storage node is larger than log_bytes_max: only reads and deletes are served until it is trimmed"
 )
 LOG_SHARE_TO_ENTER, LOG_SHARE_TO_STAY = 7 / 8, 3 / 4
 """The shares of its bound at which a log impairs its node. A healthy one keeps entries for others up to the second."""

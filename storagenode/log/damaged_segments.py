@@ -24,7 +24,7 @@ class DamagedSegments:
             self.newest = error.segment
             self.count += 1
             _log.error(
-                "log segment %016x is damaged at byte %d (%s): it goes as soon as snapshots stand for it",
+                "log segment %016x is damaged at byte %d (%s): it goes as soon as checkpoints cover it",
                 error.segment,
                 error.offset,
                 error.reason,

@@ -13,6 +13,9 @@ from collections.abc import Callable, Iterator
 from itertools import islice
 from typing import TYPE_CHECKING, Final
 
+from trizone.storagenode.core.store_errors import StoreError
+from trizone.storagenode.replicas.apply_queue import SLICE_BYTES, SMALL_BYTES
+
 if TYPE_CHECKING:
     from trizone.storagenode.replicas.hosted import HostedReplica
 
@@ -31,10 +34,20 @@ of its indexes.
 LATE_PASSES: Final = 50
 """How much longer than `PASSES_MAX` the few entries of a large store may wait, which makes 3 s.
 
-Such a store keeps a checkpoint, so each transaction sends about 11 pages to the disk besides those of its items.
+Under a checkpoint, each transaction sends about 11 pages to the disk besides those of its items.
 """
 LATE_BYTES_MAX, LATE_ENTRY_BYTES = 4 << 20, 1 << 10
 """Bounds those entries on the whole node. Each counts with the second size besides its payload."""
+BUSY_AFTER_S, BUSY_GAP_S = 2.0, 2.0
+"""A small store is *busy* once it has been written for the first time, without a pause as long as the second."""
+BUSY_WAIT_MAX_S: Final = 5.0
+"""A busy store's entries wait for half as long as it has been written, up to this."""
+DENSE_STORE_BYTES: Final = 12 << 20
+DENSE_BATCH_BYTES_MAX: Final = 3 << 20
+"""Up to the first size, a busy store gathers half its own size, so that its writes share pages. Each of those pages
+reaches the disk. The second size bounds the pause of the event loop."""
+BUSY_BYTES_MAX: Final = 24 << 20
+"""Bounds the entries of all busy stores, counted as for `LATE_BYTES_MAX`."""
 BACKLOG: Final = 32
 """While more replicas than this wait, each step of `run` also applies this many urgent ones, such as new leaders."""
 
@@ -48,6 +61,8 @@ class Applier:
         self._gathering: dict[HostedReplica, int] = {}  # with the pass that must take each, oldest first
         self._passes = 0
         self._has_met_large = False  # until then, passes do not look for large stores
+        self._busy: dict[HostedReplica, int] = {}  # those of them that wait beyond their turn, with their sizes
+        self._busy_bytes = 0
         self._waiting: dict[HostedReplica, None] = {}
         self._urgent: dict[HostedReplica, None] = {}  # a subset of those
         self._wanted = asyncio.Event()
@@ -58,6 +73,7 @@ class Applier:
         if hosted not in self._gathering:
             self._gathering[hosted] = self._passes + PASSES_MAX
             self._has_met_large |= hosted.store.is_known_large
+            _note_writes(hosted)
             self._arm()
 
     def soon(self, hosted: HostedReplica) -> None:
@@ -102,7 +118,10 @@ class Applier:
             is_due = rank < SMALL_PER_PASS or last_pass <= self._passes or hosted.feeds_readers
             if is_due or not hosted.applying.is_small:
                 del self._gathering[hosted]
-                self._waiting[hosted] = None
+                if may_defer and hosted.applying.waits_until and self._gathers_more(hosted):
+                    self._gathering[hosted] = self._passes + PASSES_MAX
+                else:
+                    self._waiting[hosted] = None
         self._wanted.set()
         self._arm()
 
@@ -111,19 +130,50 @@ class Applier:
         room = LATE_BYTES_MAX
         for hosted, last_pass in self._gathering.items():
             queue = hosted.applying
-            if self._passes < last_pass + LATE_PASSES and hosted.may_apply_late and queue.entries and queue.is_small:
+            may_wait = hosted.store.is_known_large and self._passes < last_pass + LATE_PASSES
+            if may_wait and hosted.may_apply_late and queue.entries and queue.is_small:
                 size = queue.size + LATE_ENTRY_BYTES * len(queue.entries)
                 if size <= room:
                     room -= size
                     continue
             yield hosted, last_pass
 
+    def _gathers_more(self, hosted: HostedReplica) -> bool:
+        """Return whether a busy store lets its turn pass."""
+        queue = hosted.applying
+        if asyncio.get_running_loop().time() >= queue.waits_until or not (queue.entries and hosted.may_apply_late):
+            return False
+        try:
+            live = hosted.store.space().live
+        except StoreError:  # the write reports it
+            return False
+        batch_bytes = min(max(live // 2, TURN_BYTES_MAX), DENSE_BATCH_BYTES_MAX)
+        if (size := queue.size) >= (batch_bytes if live <= DENSE_STORE_BYTES else SMALL_BYTES):
+            return False
+        size += LATE_ENTRY_BYTES * len(queue.entries)
+        self._busy_bytes += size - self._busy.get(hosted, 0)
+        self._busy[hosted] = size
+        return self._busy_bytes <= BUSY_BYTES_MAX
+
     def _apply(self, hosted: HostedReplica) -> None:
         del self._waiting[hosted]
         self._gathering.pop(hosted, None)
         self._urgent.pop(hosted, None)
-        if hosted.applying.apply_slice():
+        slice_bytes = DENSE_BATCH_BYTES_MAX + SLICE_BYTES if hosted in self._busy else SLICE_BYTES
+        self._busy_bytes -= self._busy.pop(hosted, 0)
+        hosted.applying.written_at = asyncio.get_running_loop().time()
+        if hosted.applying.apply_slice(slice_bytes):
             self._waiting[hosted] = None
+
+
+def _note_writes(hosted: HostedReplica) -> None:
+    """Decide for how long the entries of a replica that begins to gather may wait, if its store is small and busy."""
+    queue, now = hosted.applying, asyncio.get_running_loop().time()
+    if now - queue.written_at > BUSY_GAP_S:
+        queue.written_since = now
+    written_s, store = now - queue.written_since, hosted.store
+    is_busy = written_s >= BUSY_AFTER_S and store.checkpoints is not None and not store.is_known_large
+    queue.waits_until = now + min(written_s / 2, BUSY_WAIT_MAX_S) if is_busy else 0.0
 
 
 def _awaits_turn(hosted: HostedReplica, tick: int) -> bool:

@@ -2,7 +2,7 @@
 
 `RaftDriver` passes entries to `commit`, which answers their writes. `applier.py` later calls `apply_slice`, which
 applies a *slice*: a part small enough not to block the event loop for long. A read calls `flush_for`, which applies
-them all, unless the store is large and none of them can affect that read.
+them all, unless the store is large or busy, and none of them can affect that read.
 """
 
 import sys
@@ -10,6 +10,7 @@ from bisect import bisect
 from collections.abc import Awaitable, Callable, Sequence
 from enum import Enum, auto
 from itertools import accumulate
+from math import inf
 from operator import attrgetter
 from typing import Any, Protocol
 
@@ -94,7 +95,10 @@ class ApplyQueue:
         "paused",
         "refusal",
         "room_search",
+        "waits_until",
         "watchers",
+        "written_at",
+        "written_since",
     )
 
     def __init__(self, hosted: Callable[[], QueueOwner], context: ReplicaContext, events: ReplicaEvents[Any]) -> None:
@@ -116,6 +120,10 @@ class ApplyQueue:
         """For each live copy of the store, a function that waits until the copy is ready for a held write."""
         self.gatherers = 0
         """How many of the mirrors want all entries held, even if their pages are in memory."""
+        self.written_since = self.written_at = -inf
+        """When the present run of writes began, and when the applier last took some."""
+        self.waits_until = 0.0
+        """Until when the entries may wait if the store is small and busy (`applier.py`), and otherwise 0."""
         self.paused = False
         """Whether the store is full or broken."""
         self.refusal: StoreFull | None = None
@@ -169,7 +177,7 @@ class ApplyQueue:
 
     def flush_for(self, request: Read | None) -> bool:
         """Apply the entries before a read; None stands for one of the whole store. Return True if it needs none."""
-        if request is not None and self._store.is_known_large and not self.paused:
+        if request is not None and (self.waits_until or self._store.is_known_large) and not self.paused:
             rows = self._rows = self._rows or WaitingRows()
             rows.follow(self.entries, self._store.keys)
             if not rows.affect(request):
@@ -214,14 +222,14 @@ class ApplyQueue:
             applied = self._store.applied().position
             hosted.partition.apply([entry for entry in entries if entry.position > applied])
 
-    def apply_slice(self) -> bool:
+    def apply_slice(self, slice_bytes: int = SLICE_BYTES) -> bool:
         """Apply as many entries as suit one turn of the event loop. Return whether more can be applied."""
         if self.size <= BLOCK_SLICE_BYTES:
             self.flush()
             return False
         payloads = list(map(_payload, self.entries))
         ends = list(accumulate(map(len, payloads)))
-        size = BLOCK_SLICE_BYTES if is_block(max(payloads, key=len)) else SLICE_BYTES
+        size = BLOCK_SLICE_BYTES if is_block(max(payloads, key=len)) else slice_bytes
         self.flush(bisect(ends, max(size, ends[-1] // SLICES_MAX)) + 1)
         return bool(self.entries) and not self.paused
 
@@ -230,7 +238,9 @@ class ApplyQueue:
         hosted = self._hosted()
         self.refusal = error.with_traceback(None) if isinstance(error, StoreFull) else None
         self.paused = self.is_refused or isinstance(error, DAMAGE)
-        if self._store.is_known_large:  # reads have counted on entries that may have waited for seconds
+        if (
+            self.waits_until or self._store.is_known_large
+        ):  # reads have counted on entries that may have waited for seconds
             hosted.forget_freshness()
         if isinstance(error, DAMAGE):
             self._events.damaged(hosted, Damage.STORE, f"its store cannot be written ({error})")

@@ -60,15 +60,12 @@ async def make_room(hosted: PausedReplica, context: ReplicaContext) -> None:
 
 
 async def _retry_unpinned(hosted: PausedReplica, context: ReplicaContext) -> None:
-    """Free the pages of the store's checkpoint: advance it if the log relies on it, and otherwise revoke it."""
+    """Free the pages that the store's checkpoint pins, by a newer one."""
     checkpoints = hosted.store.checkpoints
     if checkpoints is None:
         return
     try:
-        if checkpoints.is_relied_on:
-            await _advance(hosted, checkpoints, context.room_executor)
-        elif checkpoints.pins_old_state:
-            await context.custody.revoke(hosted, context.room_executor)
+        await _advance(hosted, checkpoints, context.room_executor)
     except StoreFull as error:
         context.space.write_failed(error)
     except StoreBroken as error:
@@ -81,8 +78,8 @@ async def _retry_unpinned(hosted: PausedReplica, context: ReplicaContext) -> Non
 async def _advance(hosted: PausedReplica, checkpoints: Checkpoints, executor: BlockingExecutor) -> None:
     while not checkpoints.may_begin:  # noqa: ASYNC110  too rare for an event
         await asyncio.sleep(POLL_INTERVAL_S)
-    is_in_use = checkpoints is hosted.store.checkpoints and hosted.allows(StorePurpose.ADVANCE)
-    if is_in_use and checkpoints.is_relied_on and checkpoints.pins_old_state:
+    is_in_use = checkpoints is hosted.store.checkpoints and hosted.allows(StorePurpose.CHECKPOINT)
+    if is_in_use and checkpoints.pins_old_state:
         with checkpoints.suspended():
             await executor.run(checkpoints.begin(hosted.store.applied()))
 

@@ -7,7 +7,7 @@
 
 Health concerns the store. A replica logs and votes in every state, because its log decides that.
 
-A repair rebuilds the store from a *source*: the replica's own checkpoint or snapshot and its log, or a peer's copy.
+A repair rebuilds the store from a *source*: the replica's own checkpoint and its log, its whole log, or a peer's file.
 `HostedReplica` passes each event to `step`. A log entry is named by its *epoch* (Raft term) and its *position* (index).
 """
 
@@ -37,9 +37,9 @@ class Damage(StrEnum):
     STORE = "store"
     """Any row may be wrong or missing."""
     DIVERGED = "diverged"
-    """The store is wrong, and so may be the snapshot that was taken of it."""
+    """The store is wrong in a way that its own files cannot show, or mend."""
     SNAPSHOT = "snapshot"
-    """The replica's snapshot is damaged or missing."""
+    """Only release 0.7.0 and older set it, for a replica's own snapshot. A start forgets it."""
     CHECKPOINT = "checkpoint"
     """The store was returned to its checkpoint, and has failed its verification there."""
     LOG = "log"
@@ -49,7 +49,7 @@ class Damage(StrEnum):
 
 
 LOG_FAULTS: Final = frozenset((Damage.LOG, Damage.LOG_READ))
-_SPARE_OTHER_ROWS: Final = frozenset((Damage.ROW, Damage.SNAPSHOT, Damage.CHECKPOINT))
+_SPARE_OTHER_ROWS: Final = frozenset((Damage.ROW, Damage.CHECKPOINT))
 """The faults after which the rows that pass their checksums can still be trusted."""
 _WHOLE: Final = HealthState.WHOLE
 
@@ -90,7 +90,7 @@ class ReplicaHealth(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def trusts_own_files(self) -> bool:
-        """Whether a repair may use the replica's own snapshot and log."""
+        """Whether a repair may use the replica's own checkpoint and log."""
         return Damage.DIVERGED not in self.faults and self.faults.isdisjoint(LOG_FAULTS)
 
     @property
@@ -98,19 +98,6 @@ class ReplicaHealth(msgspec.Struct, frozen=True, omit_defaults=True):
         """Whether the store is damaged, and its checkpoint may not be."""
         is_hopeless = Damage.CHECKPOINT in self.faults or Damage.DIVERGED in self.faults
         return (Damage.ROW in self.faults or Damage.STORE in self.faults) and not is_hopeless
-
-    @property
-    def snapshot_is_useless(self) -> bool:
-        """Whether the snapshot may go before its replacement is verified."""
-        return Damage.SNAPSHOT in self.faults or Damage.DIVERGED in self.faults
-
-    @property
-    def may_take_snapshots(self) -> bool:
-        """Whether a new snapshot may replace the last: if the rows are intact, or no better copy is left to lose.
-
-        Without snapshots, a stranded replica would keep its node's log from being trimmed.
-        """
-        return self.has_intact_rows or (self.state is HealthState.STRANDED and self.snapshot_is_useless)
 
 
 WHOLE: Final = ReplicaHealth()
@@ -158,8 +145,7 @@ type Event = Found | Crashed | Blocked | NoSource | Rebuilt | Reached
 def step(health: ReplicaHealth, event: Event) -> ReplicaHealth:
     """The health after an event. An event that does not apply to the state changes nothing."""
     match event:
-        # A bad snapshot alone needs no repair, because an intact store can take another.
-        case Found(fault, reason, covers) if health.is_damaged or fault is not Damage.SNAPSHOT:
+        case Found(fault, reason, covers):
             is_worse = fault is Damage.STORE and fault not in health.faults  # the checkpoint may not have this damage
             return replace(
                 health,
@@ -191,7 +177,7 @@ def after_restart(saved: ReplicaHealth, replay_to: tuple[int, int] | None) -> Re
     The start has read the log again, so its faults are forgotten. The checkpoint gets another chance too.
     """
     target = max(saved.replay_to, replay_to or (0, 0))
-    if faults := saved.faults - LOG_FAULTS - {Damage.CHECKPOINT}:
+    if faults := saved.faults - LOG_FAULTS - {Damage.CHECKPOINT, Damage.SNAPSHOT}:
         state = HealthState.REPAIRING if Damage.CHECKPOINT in saved.faults else saved.state
         return ReplicaHealth(state, faults, saved.reason, replay_to=target, is_only_unchecked=saved.is_only_unchecked)
     return ReplicaHealth(HealthState.REPLAYING, replay_to=target) if any(target) else WHOLE  # (0, 0): no replay

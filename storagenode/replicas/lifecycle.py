@@ -89,13 +89,9 @@ class StoreLifecycle:
 
     @property
     def awaits_verification(self) -> bool:
-        """Whether this replica runs on a stand-in, and its own store or snapshot may yet prove intact."""
-        return self._store.is_stand_in and not self.health.faults >= {Damage.CHECKPOINT, Damage.SNAPSHOT}
-
-    @property
-    def awaits_restore(self) -> bool:
-        """Whether this replica's own snapshot has yet to be restored after a start."""
-        return self.store_state.is_postponed and not self.dropped
+        """Whether this replica runs on a stand-in, and its own store or its whole log may yet prove intact."""
+        has_whole_log = self._replica.first_position == 1 and self.health.trusts_own_files
+        return self._store.is_stand_in and (Damage.CHECKPOINT not in self.health.faults or has_whole_log)
 
     def _derive_states(self) -> frozenset[ReplicaState]:
         states = health_states(self.health)
@@ -123,19 +119,19 @@ class StoreLifecycle:
         self._raft.perform(self._replica.snapshots.restored(self._store.applied().position))
 
     def state_replaced(self, parent: PartitionMachine | None = None, ids: IdReader | None = None) -> None:
-        """Start over with a new state machine, now that the store holds a snapshot's or a rebuilt state."""
+        """Start over with a new state machine, now that the store holds a peer's or a rebuilt state."""
         self._queue.clear()
         self.errors.store_replaced()
         self.change_health(Rebuilt(self._replica.epoch_at(self._replica.commit) or 0, self._replica.commit))
         self._replace_machine(parent, ids)
 
-    def await_snapshot(self, cause: Cause) -> None:
-        """Begin to wait for the restore of the replica's own snapshot, or for a peer's."""
-        self.store_state = self.store_state.wait_for(cause)
+    def begin_fetching(self) -> None:
+        """Begin to wait for a peer's file."""
+        self.store_state = self.store_state.fetching(is_fetching=True)
 
-    def stop_awaiting(self, cause: Cause) -> None:
-        """End the wait for a snapshot, with or without success."""
-        self.store_state = self.store_state.stop_waiting(cause)
+    def end_fetching(self) -> None:
+        """End that wait, with or without success."""
+        self.store_state = self.store_state.fetching(is_fetching=False)
 
     @contextmanager
     def replacing_store(self, cause: Cause) -> Iterator[None]:
@@ -170,7 +166,8 @@ class StoreLifecycle:
     async def sync_failed(self, error: StoreError, executor: BlockingExecutor) -> None:
         """Give up the store's newest state, whose pages the kernel may have dropped, unless a drop explains the error.
 
-        A store that relies on its checkpoint is repaired. Any other is discarded, and StoreBroken stops the node.
+        A store with a checkpoint is repaired. Any other is discarded, and StoreBroken stops the node, whose next start
+        rebuilds it from the whole log or from a split's parent.
         """
         custody = self._context.custody
         if self.dropped:

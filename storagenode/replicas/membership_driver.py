@@ -82,7 +82,7 @@ class MembershipDriver:
             return True
         if is_being_recovered(self._topology(), record.id, replica.voters, replica.membership.version):
             return False
-        # The voters of a sealed partition hold the only durable state of its children, until those have snapshots.
+        # The voters of a sealed partition hold the only durable state of its children, until those have checkpoints.
         # `held` is set while the seal is being proposed, and `split` once it is applied.
         is_splitting = hosted.splitting.held is not None or (
             hosted.partition.split is not None and not hosted.splitting.children_durable

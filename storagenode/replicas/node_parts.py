@@ -1,4 +1,4 @@
-"""The lower layers of a node, on which the registry, snapshots, splits and upkeep are built."""
+"""The lower layers of a node, on which the registry, transfers, splits and upkeep are built."""
 
 from dataclasses import dataclass
 from random import Random
@@ -6,6 +6,7 @@ from random import Random
 from trizone.cluster.flush_counts import Attester, FlushCounts
 from trizone.cluster.net.transport import Transport
 from trizone.cluster.runtime.executor import BlockingExecutor
+from trizone.migration.snapshot_folder import SnapshotFolder
 from trizone.replication.timing import Timing
 from trizone.storagenode.core.identity import Identity
 from trizone.storagenode.core.load_level import LoadGauge
@@ -17,7 +18,6 @@ from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hand_overs import HandOvers
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.replicas.replacing.replacer import Replacer
-from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
 from trizone.storagenode.storage.store import Stores
 
 
@@ -33,7 +33,7 @@ class NodeParts(ReplicaContext):
     executor: BlockingExecutor
     level: LoadGauge  # tells jobs when to yield to clients
     stores: Stores
-    folder: SnapshotFolder
+    old_snapshots: SnapshotFolder
     reader: EntryReader
     counts: FlushCounts
     attester: Attester

@@ -33,6 +33,10 @@ from trizone.replication.replica import Replica
 from trizone.storagenode.core.log_errors import LogBroken, LogCorrupt
 from trizone.storagenode.core.store_errors import DAMAGE, StoreFull, is_out_of_space, is_system_call_error
 from trizone.storagenode.log.node_log import RecoveredReplica
+from trizone.storagenode.log.recovered import (
+    founding_membership,
+    log_summary,
+)
 from trizone.storagenode.replicas.context import ReplicaEvents
 from trizone.storagenode.replicas.health import WHOLE, Damage, Found, after_restart, step
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -46,25 +50,16 @@ from trizone.storagenode.replicas.orders import (
     is_log_only,
     should_drop,
 )
-from trizone.storagenode.replicas.replacing.causes import Cause
-from trizone.storagenode.replicas.replacing.start import StoreStarter
 from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.replicas.young_stores import YoungStores
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
 from trizone.storagenode.state.locked import committed_seal
-from trizone.storagenode.storage.custody import is_relied_on, is_settled
+from trizone.storagenode.storage.custody import base_position
 from trizone.storagenode.storage.lmdb_store import memory_store
-from trizone.storagenode.storage.snapshot_recovery import (
-    founding_membership,
-    log_lost_state,
-    log_summary,
-)
 from trizone.storagenode.storage.store import Store, StoreError
 
 OPENS_PER_TURN = 32
 """A node that returns may open thousands of replicas. Heartbeats must pass between them."""
-STOP_CHECKPOINTS_S = 2.0
-"""How long a clean stop takes optional checkpoints. Each costs more than the store's sync, which is all it needs."""
 
 _log = logging.getLogger(__name__)
 
@@ -89,18 +84,13 @@ class Replicas:
         parts: NodeParts,
         events: ReplicaEvents[HostedReplica],
         before_drop: Callable[[], Awaitable[object]],
-        restorable_bytes: int,
     ) -> None:
-        """`before_drop` waits until the catalog, with its order to drop a replica, is saved on this node.
-
-        `recover` restores stores of `restorable_bytes` in all, and leaves the others to `upkeep.restoring`.
-        """
+        """`before_drop` waits until the catalog, with its order to drop a replica, is saved on this node."""
         self._directory = parts.replicas
         self._parts = parts
         self._events = events
         self._node = parts.identity.node
         self._stores = parts.stores
-        self._snapshots = parts.folder
         self._custody = parts.custody
         self._executor = parts.executor
         self._peers = parts.peers
@@ -111,7 +101,6 @@ class Replicas:
         self._before_drop = before_drop
         self._last_copies = LastCopies(parts, self.follow_again)
         self._opening = TurnLimit(OPENS_PER_TURN)
-        self._starter = StoreStarter(parts.stores, parts.folder, parts.custody, restorable_bytes)
         self.young = YoungStores(parts.clock, parts.space)
 
     # --- from disk ---
@@ -139,36 +128,28 @@ class Replicas:
     def _recover_full(
         self, found: RecoveredReplica, place: Partition | None, origin: InitialState, *, is_young: bool
     ) -> None:
-        """Host a full replica with the first of these that is readable: its store, its snapshot, or an empty store."""
+        """Host a full replica with its store. A stand-in or an empty store takes the place of a damaged one."""
         ids = found.partition, found.replica
         health = self._parts.health_file.saved.get(found.replica, WHOLE)
         is_in_doubt = Damage.STORE in health.faults or after_restart(health, None).is_worse_than_checkpoint
         if is_in_doubt and self._custody.is_kept(ids):
             self._custody.set_aside(ids, health.reason)
-        is_splitting = is_young or place is None or place.split is not None or bool(place.children)
-        # Splits and repairs need the state, or the knowledge that there is none, from the start.
-        start = partial(
-            self._starter.start, found, origin.log.first_position, is_urgent=is_splitting or health.is_damaged
-        )
-        store, plan = start()
-        while (hosted := self._add_if_readable(found, place, origin, store)) is None:
-            if plan.restored is None:  # the damaged store is set aside, so a new plan may use the snapshot
-                store, plan = start()
-            else:
-                health = step(health, Found(Damage.DIVERGED, "its snapshot has damaged rows"))
-                store = self._starter.open(*ids)
-        is_lost = plan.restored is not None or not store.applied().position
+        while (hosted := self._add_if_readable(found, place, origin, store := self._custody.open(ids))) is None:
+            pass
+        is_lost = not store.applied().position
         if store.is_stand_in:
             reason = self._custody.suspects.pop(ids)
             health = health if health.is_only_unchecked else step(health, Found(Damage.STORE, reason))
             hosted.lifecycle.lose_state()
-        elif plan.cause is Cause.POSTPONED:
-            hosted.lifecycle.await_snapshot(Cause.POSTPONED)
-            hosted.lifecycle.lose_state()
-        elif hosted.replica.lacks_state and is_young and is_lost and plan.restored is None:
+        elif hosted.replica.lacks_state and is_young and is_lost:
             _log.info("partition %d gets its first state from its parent or its leader", found.partition)
         elif hosted.replica.lacks_state:
-            log_lost_state(found.partition, origin.log.first_position)
+            _log.error(
+                "partition %d has lost its state, and its log begins at %d: it waits for another replica's snapshot, "
+                "or after a split for its parent",
+                found.partition,
+                origin.log.first_position,
+            )
         log = hosted.replica.log
         hosted.lifecycle.set_health(after_restart(health, (log.last_epoch, log.last_position) if is_lost else None))
 
@@ -177,6 +158,11 @@ class Replicas:
     ) -> HostedReplica | None:
         """Add the replica. If its state machine meets damage in the store, set that aside and return None."""
         try:
+            if (applied := store.applied().position) > found.last_position:
+                raise LogBroken(
+                    f"the log ends at position {found.last_position} of partition {found.partition}, but position "
+                    f"{applied} was applied, so that the end of the log is lost: {LogCorrupt.REMEDY}"
+                )
             return self._add(found.partition, found.replica, place, origin, store)
         except BaseException as error:
             store.close()
@@ -368,7 +354,7 @@ class Replicas:
     def _create_store(self, partition: int, replica: int) -> Store:
         existed = self._stores.exists(partition, replica)
         try:
-            return self._starter.open(partition, replica)
+            return self._custody.open((partition, replica))
         except OSError, StoreFull:
             if not existed:
                 self._custody.discard_new((partition, replica))
@@ -406,7 +392,7 @@ class Replicas:
         finally:  # a node that stops closes only the stores that it still lists
             hosted.store.close()
         ids = hosted.partition_id, hosted.replica.replica
-        if self._stores.exists(*ids) or self._snapshots.newest(*ids):
+        if self._stores.exists(*ids):
             await self._executor.run(partial(self._custody.retire, ids))
         else:  # it was only in memory, so nothing blocks
             self._custody.retire(ids)
@@ -421,7 +407,6 @@ class Replicas:
         A node rarely collects old garbage, and never what it had at its start.
         """
         self._directory.forget(hosted.partition_id)
-        self._snapshots.forget(hosted.partition_id, hosted.replica.replica)
         self._parts.stale_reads.forget(hosted.store)
         hosted.replica.release_parts()
 
@@ -451,7 +436,7 @@ class Replicas:
             store.close()
             try:
                 self._custody.set_aside((partition_id, replica_id), damage)
-                return host(self._starter.open(partition_id, replica_id))
+                return host(self._custody.open((partition_id, replica_id)))
             except (OSError, StoreFull) as error:  # the log has the replica, so only a restart can try again
                 raise damage from error
 
@@ -489,27 +474,36 @@ class Replicas:
         return hosted
 
     def sync(self) -> bool:
-        """Make every store durable, the largest first. Blocks. Raises StoreBroken.
+        """Give every store a checkpoint of its newest state, the largest first. Blocks. Raises StoreBroken.
 
-        Return False if the next start would find a former generation, which was not synced.
+        Return False if the next start must treat the stop as a crash, because it would find an older state.
         """
-        clock = self._parts.clock
-        until = clock.boottime() + STOP_CHECKPOINTS_S
+        is_clean = True
         for hosted in sorted(self._hosted.values(), key=lambda each: -each.store.applied().size):
             try:
-                with suppress(StoreFull):  # the next start applies the log again
-                    hosted.store.persist()
-                hosted.store.sync()
-                checkpoints = hosted.store.checkpoints
-                # The next start returns a store to a checkpoint that is relied on, so that one is always taken.
-                is_due = hosted.allows(StorePurpose.ADVANCE) if is_relied_on(hosted.store) else clock.boottime() < until
-                if checkpoints is not None and checkpoints.is_unsaved and is_due:
-                    with suppress(StoreFull):
-                        checkpoints.begin(hosted.store.applied())()
+                is_clean &= _save(hosted)
             except StoreError as error:
                 hosted.store.close()
                 raise self._custody.discard_unsynced((hosted.partition_id, hosted.replica.replica), error) from error
-        return all(is_settled(hosted.store) for hosted in self._hosted.values())
+        return is_clean
+
+
+def _save(hosted: HostedReplica) -> bool:
+    """Make a store durable, and return whether a start may take it as it finds it. Raises StoreBroken."""
+    store = hosted.store
+    with suppress(StoreFull):  # the next start applies the log again
+        store.persist()
+    if (checkpoints := store.checkpoints) is None or not checkpoints.is_unsaved:
+        return True
+    if not hosted.allows(StorePurpose.CHECKPOINT):  # the next start verifies it at its checkpoint, if it has one
+        return checkpoints.is_settled and base_position(store) > 0
+    with suppress(StoreFull):
+        if checkpoints.is_settled and not store.applied().position:  # an empty store needs no checkpoint
+            store.sync()
+        else:
+            checkpoints.begin(store.applied())()
+        return True
+    return False
 
 
 def _log_lost(partition: int, evidence: str) -> LogBroken:

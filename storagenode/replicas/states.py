@@ -8,7 +8,7 @@ from enum import StrEnum, auto
 from typing import Final
 
 from trizone.replication.replica import Replica
-from trizone.storagenode.replicas.health import ReplicaHealth
+from trizone.storagenode.replicas.health import HealthState, ReplicaHealth
 
 
 class ReplicaState(StrEnum):
@@ -23,7 +23,7 @@ class ReplicaState(StrEnum):
     EMPTY = auto()
     """It has no store that its log continues."""
     FETCHING = auto()
-    """It waits for a peer's snapshot, which could get the same file names as one of its own."""
+    """It waits for a peer's file."""
     LOCKED = auto()
     """It stores committed entries without applying them, as for lack of its encryption keys."""
     HALTED = auto()
@@ -38,8 +38,8 @@ class ReplicaState(StrEnum):
     """The damage is in its store."""
     HIDDEN_ROWS = auto()
     """Even the rows that pass their checksums may be wrong or incomplete."""
-    WORSE_THAN_SNAPSHOT = auto()
-    """Its store is damaged, and its last snapshot may be the better copy."""
+    AWAITS_SOURCE = auto()
+    """Its store is damaged, and its repair has not yet tried every source."""
     WORSE_THAN_CHECKPOINT = auto()
     """Its store is damaged, and has yet to be verified at its checkpoint."""
 
@@ -60,21 +60,13 @@ class StorePurpose(StrEnum):
     BACK_CHILDREN = auto()
     """Keep the rows for a split's children, which can be derived from them now or once it has its keys."""
     COMPACT = auto()
-    """Save space that nobody waits for, by a verified snapshot or a new file."""
-    SNAPSHOT = auto()
-    """Take a snapshot, so that the log can be trimmed."""
+    """Save space that nobody waits for, by a new file."""
     SEND = auto()
     """Send its file to a peer."""
-    VERIFY_SNAPSHOT = auto()
-    """Verify the rows of a snapshot that has begun."""
     CHECKPOINT = auto()
-    """Sync the store as the state to which it returns after a power cut."""
-    RELY = auto()
-    """Let the store's checkpoint take the place of its snapshots."""
-    ADVANCE = auto()
-    """Replace a checkpoint that is relied on by a newer one."""
+    """Sync the store as the state to which a start returns."""
     RELEASE = auto()
-    """Let the log be trimmed up to a checkpoint that is relied on."""
+    """Let the log be trimmed up to the checkpoint."""
 
 
 _State = ReplicaState
@@ -90,16 +82,11 @@ FORBIDDEN_BY: Final[dict[StorePurpose, frozenset[ReplicaState]]] = {
     StorePurpose.COPY: _NO_ROWS | {_State.LOCKED, _State.DAMAGED},
     StorePurpose.BACK_CHILDREN: _NO_ROWS | {_State.HALTED, _State.DAMAGED},
     StorePurpose.COMPACT: _NO_ROWS | {_State.FETCHING, _State.LOCKED, _State.DAMAGED},
-    # Locked replicas and those beyond repair take snapshots too, or they would pin the node's log.
-    StorePurpose.SNAPSHOT: _NO_ROWS | {_State.FETCHING, _State.WORSE_THAN_SNAPSHOT},
     StorePurpose.SEND: _NO_ROWS | {_State.FETCHING, _State.BAD_ROWS},
-    # A snapshot that has begun is kept even if the replica starts to fetch another, so it must still be verified.
-    StorePurpose.VERIFY_SNAPSHOT: _GONE | {_State.LOCKED, _State.BAD_ROWS},
-    StorePurpose.CHECKPOINT: _GONE | {_State.DAMAGED},
-    StorePurpose.RELY: _NO_ROWS | {_State.FETCHING, _State.DAMAGED},
     # A store that is no worse than its checkpoint goes on taking them, or its file would grow without a bound.
-    StorePurpose.ADVANCE: _GONE | {_State.WORSE_THAN_CHECKPOINT},
-    StorePurpose.RELEASE: _NO_ROWS | {_State.FETCHING, _State.WORSE_THAN_CHECKPOINT, _State.WORSE_THAN_SNAPSHOT},
+    StorePurpose.CHECKPOINT: _GONE | {_State.WORSE_THAN_CHECKPOINT},
+    # Locked replicas and those beyond repair release their logs too, or they would pin the node's.
+    StorePurpose.RELEASE: _NO_ROWS | {_State.FETCHING, _State.WORSE_THAN_CHECKPOINT, _State.AWAITS_SOURCE},
 }
 
 
@@ -111,7 +98,7 @@ def health_states(health: ReplicaHealth) -> set[ReplicaState]:
         _State.DAMAGED: health.is_damaged,
         _State.BAD_ROWS: not health.has_intact_rows,
         _State.HIDDEN_ROWS: health.hides_rows,
-        _State.WORSE_THAN_SNAPSHOT: not health.may_take_snapshots,
+        _State.AWAITS_SOURCE: not (health.has_intact_rows or health.state is HealthState.STRANDED),
         _State.WORSE_THAN_CHECKPOINT: health.is_worse_than_checkpoint,
     }
     return {state for state, is_in in applies.items() if is_in}
@@ -120,8 +107,7 @@ def health_states(health: ReplicaHealth) -> set[ReplicaState]:
 def core_states(replica: Replica, health: ReplicaHealth, applied: int, *, is_fetching: bool) -> set[ReplicaState]:
     """Return the states that follow from a replica's Raft core. `applied` is the position of its store."""
     if health.faults and health.has_intact_rows:
-        # Only its log is damaged, and its store may be the only state left. Snapshot files are named by position,
-        # and the repair downloads one at `health.covers` or later, so one below that cannot collide with it.
+        # Only its log is damaged, and its store may be the only state left, unless it has passed that damage.
         return set() if replica.first_position - 1 <= applied < health.covers else {_State.EMPTY}
     states = set()
     if replica.log_only:

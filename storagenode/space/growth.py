@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 COPIES: Final = 2
-"""A recovery writes a snapshot and a new store."""
+"""A recovery writes a new store, and as much again may be pinned or written until that has taken over."""
 WORKING_SHARE: Final = 16
 WORKING_BYTES_MIN, WORKING_BYTES_MAX = 512 << 10, 1 << 30
 """This part of the space that a node has or could get, within these limits, is always left to its log."""
@@ -42,8 +42,6 @@ class StoreSize(NamedTuple):
     table: int
     file: int
     live: int
-    owed: int = 0
-    """What its snapshot must still grow by. It is negative for one that will be deleted."""
     is_settled: bool = True
     """False while it is being rebuilt, when its size says nothing about its table."""
     is_shared: bool = False
@@ -76,8 +74,7 @@ def budget_of(stores: Sequence[StoreSize], *, free: int, log: int, keeps_room: b
 
     The log yields before a table is refused, so it counts as room, up to half of what the disk can spare.
     """
-    needed = COPIES * max((each.live for each in stores), default=0) + sum(each.owed for each in stores)
-    needed = max(needed, 0) if keeps_room else 0
+    needed = COPIES * max((each.live for each in stores), default=0) if keeps_room else 0
     whole = free + log + sum(each.file for each in stores)
     working = min(max(whole // WORKING_SHARE, WORKING_BYTES_MIN), WORKING_BYTES_MAX)
     usual, log_room = working + needed // MARGIN_SHARE, max(working, (free + log - needed) // 2)

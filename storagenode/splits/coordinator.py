@@ -211,7 +211,7 @@ class SplitCoordinator:
                 if states == {SplitReply.RELEASED}:
                     released_by = membership
                 elif SplitReply.NEEDS_ENTRY in states and hosted.serving:
-                    # A member needs a new log position for its next snapshot. Repeating the seal provides one.
+                    # A member of release 0.7.0 needs a new log position for its snapshot. The seal provides one again.
                     hosted.propose(encode_seal(seal))
             age = self._clock.boottime() - began
             # `drained`: no index, stream, other region or archive needs the parent's changes any more.

@@ -40,7 +40,7 @@ CHECK_SECONDS: Final = 0.5
 RETRY_SECONDS: Final = 2.0
 """The pause after a step failed, such as on a full disk."""
 COPIES: Final = 2
-"""A split needs space for the partition this many times: for the children's stores, and for snapshots."""
+"""A split needs space for the partition this many times: for the children's stores, and for the pages that they pin."""
 
 _log = logging.getLogger(__name__)
 
@@ -85,12 +85,10 @@ class Participant:
         return COPIES * live if self.hosted.partition.split is None else live
 
     def status(self) -> SplitReply:
-        """Return the answer to the leader's poll. NEEDS_ENTRY asks for a new log position for the last snapshot."""
+        """Return the answer to the leader's poll."""
         hosted, copy = self.hosted, self._copy
         if hosted.partition.split is not None:
-            if self._release.is_complete(hosted):
-                return SplitReply(state=SplitReply.RELEASED)
-            return SplitReply(state=SplitReply.NEEDS_ENTRY if self._release.needs_entry(hosted) else SplitReply.SEALED)
+            return SplitReply(state=SplitReply.RELEASED if self._release.is_complete(hosted) else SplitReply.SEALED)
         if self._failure:
             return SplitReply(state=SplitReply.BLOCKED, obstacle=f"cannot copy the partition ({self._failure})")
         if copy is None:
@@ -132,7 +130,7 @@ class Participant:
             await self._wait()
 
     async def _step(self, seal: SealCommand | None) -> None:
-        """Do what comes next: copy and endow, snapshot the children, shrink the store, or shrink its snapshot."""
+        """Do what comes next: copy and endow, wait for the children's checkpoints, or shrink the store."""
         hosted, release = self.hosted, self._release
         children = [] if seal is None else self._children.hosted(hosted, seal)
         if seal is None or any(map(self.will_endow, children)):
@@ -143,8 +141,7 @@ class Participant:
         if not are_durable:
             await asyncio.sleep(RETRY_SECONDS)
         elif hosted.partition.lineage.released_at:
-            if not await release.shrink_snapshot(hosted):
-                await asyncio.sleep(RETRY_SECONDS)
+            await release.await_checkpoints([hosted])
         elif not hosted.partition.readers.needs_items:  # a backfill may still have to read them
             await self._attempt(release.shrink_store(hosted))
 

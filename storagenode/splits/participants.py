@@ -91,7 +91,7 @@ class Participants:
     def _lack_of_space(self, hosted: HostedReplica) -> str:
         """Return why the disk has no room for this split beside the node's other ones, or "" if it has.
 
-        A split writes the partition `COPIES` times: for the children's stores, and for their snapshots.
+        A split writes the partition `COPIES` times: for the children's stores, and for the pages that they pin.
         """
         needed = sum(each.bytes_to_write for each in self._running.values())
         if hosted not in self._running:

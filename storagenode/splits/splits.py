@@ -6,7 +6,6 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.registry import Replicas
 from trizone.storagenode.replicas.replacing.live_copy import LiveCopies
-from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.splits.children import Children
 from trizone.storagenode.splits.coordinator import SplitCoordinator
 from trizone.storagenode.splits.members import MemberCalls
@@ -26,12 +25,11 @@ class Splits:
     def __init__(
         self,
         parts: NodeParts,
-        copier: SnapshotCopier,
         copies: LiveCopies,
         registry: Callable[[], Replicas],
         beat_soon: Callable[[], None],
     ) -> None:
-        release = Release(parts, copies, copier)
+        release = Release(parts, copies)
 
         def participant(hosted: HostedReplica) -> Participant:
             return Participant(hosted, Children(parts, registry(), copies), release, parts.space, parts.clock)

@@ -1,6 +1,6 @@
 """The state machine of a replica that lacks its table's encryption keys, and so cannot read its log entries.
 
-It keeps committed entries as they are, in `layout.DEFERRED` rows, and advances the store's position. So snapshots cover
+It keeps committed entries as they are, in `layout.DEFERRED` rows, and advances the store's position. Checkpoints cover
 them, the node's log is trimmed, and replicas are rebuilt, all without keys. Once the keys are there, the rows are
 applied and deleted in the same writes. A row's value is a CRC-32, the epoch (u64), the kind (u8), a running total of
 the payloads' bytes including its own (u64), the position of the first deferred SEAL entry so far or 0 (u64), and the

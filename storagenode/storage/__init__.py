@@ -1,7 +1,7 @@
-"""The replicas' stores, which hold their applied state, and the snapshot files that are made from them.
+"""The replicas' stores, which hold their applied state.
 
 The log provides durability, so a store only has to be consistent: it takes a batch of rows together with its applied
-position, all or nothing, and does not sync. A store that may have lost writes is rebuilt from a snapshot and the log.
+position, all or nothing, and does not sync. A store that may have lost writes returns to its checkpoint.
 The number of a kind of row never changes its meaning.
 
 Start at `store.py` for the interface, and `layout.py` for the rows. `lmdb_store.py` is the production store.

@@ -17,7 +17,7 @@ from trizone.cluster.lmdb.pages import (
     read_nodes,
     row_space,
 )
-from trizone.storagenode.storage.lmdb_copy import Convert
+from trizone.storagenode.storage.row_form import Convert
 
 SAMPLED_LEAVES: Final = 256
 VALUE_BYTES_PER_LEAF: Final = 16 << 10

@@ -1,7 +1,7 @@
 """Builds a new generation of a replica's store beside the present one, and lets it take over (`store.Generation`).
 
-It begins empty, or as a copy in one of two forms (`lmdb_copy.py`): LMDB's own pages, which are written as they are, or
-*packed* rows, which are inserted into a new environment. `generations.py` says what a power cut leaves at each step.
+It begins empty, or as a copy: LMDB's own pages, which are written as they are, or rows, which are appended to a new
+environment. `generations.py` says what a power cut leaves at each step.
 """
 
 import threading
@@ -11,7 +11,6 @@ from functools import partial
 from trizone.cluster.lmdb.lock import allocate_lock_file
 from trizone.cluster.lmdb.meta import DATA_FILE
 from trizone.cluster.runtime.disk import Disk, File
-from trizone.migration.old_snapshots import PACKED_MAGIC, Unpacker
 from trizone.storagenode.storage.checkpoints.record import reserve_record
 from trizone.storagenode.storage.generations import Generations, Ids
 from trizone.storagenode.storage.integrity.verified_reads import Row, Transaction
@@ -19,7 +18,7 @@ from trizone.storagenode.storage.lmdb_environment import Environment
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.map_size import FIRST_MAP_BYTES
 from trizone.storagenode.storage.single_pages import write_pages
-from trizone.storagenode.storage.store import SYNC_BYTES, Applied, Store, StoreBroken
+from trizone.storagenode.storage.store import Applied, Store, StoreBroken
 from trizone.storagenode.storage.store_folder import StoreFolder
 
 
@@ -35,10 +34,8 @@ class LmdbGeneration:
         self._folder = StoreFolder(generations.stage(ids))
         self._file: File | None = None
         self._store: LmdbStore | None = None
-        self._unpacker: Unpacker | None = None
         self._loading: Environment | None = None
         self._lock = threading.RLock()  # a cancelled task discards while its last call still runs in a thread
-        self._size = self._synced = 0
         self._is_kept = self._is_discarded = False
 
     # --- filling it ---
@@ -71,25 +68,6 @@ class LmdbGeneration:
         for offset in 2 * [*offsets, 0] if offsets else ():
             self.read_at(offset, 1)
 
-    def decode(self, data: bytes, sync_bytes: int = SYNC_BYTES) -> Callable[[], None]:
-        """Decode the next bytes of a copy of either form, and return the function that writes them."""
-        offset, self._size = self._size, self._size + len(data)
-        if not offset and data.startswith(PACKED_MAGIC):
-            self._unpacker = Unpacker()
-        rows = None if self._unpacker is None else self._unpacker.rows(data)
-        return partial(self._write, offset, data, rows, sync_bytes)
-
-    def _write(self, offset: int, data: bytes, rows: list[Row] | None, sync_bytes: int) -> None:
-        """Write and sync the rows, or else the pages. Unsynced pages would delay the log's syncs."""
-        with self._lock:
-            if rows is None:
-                self.write_at(offset, data)
-            else:
-                self.append_rows(rows)
-            if offset + len(data) - self._synced >= sync_bytes:
-                self.sync()
-                self._synced = offset + len(data)
-
     def append_rows(self, rows: list[Row]) -> None:
         """Append rows to the new environment, which fills each page."""
         with self._lock:
@@ -113,8 +91,6 @@ class LmdbGeneration:
 
     def open(self) -> LmdbStore:
         """Open the store that was written."""
-        if self._unpacker is not None and not self._unpacker.is_complete:
-            raise StoreBroken("a copy is cut short")
         return self._open(copied=True)
 
     def open_empty(self) -> LmdbStore:

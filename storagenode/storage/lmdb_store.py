@@ -1,8 +1,7 @@
 """Implements a partition replica's store (`store.Store`) in an LMDB environment of its own.
 
-The store is one sorted map of rows, whose kinds `layout` defines. Commits are not synced. After a killed process the
-environment is intact, and the log is replayed from its applied position. After a crash of the machine it returns to its
-checkpoint (`storage.checkpoints`), or is thrown away if it has none (`storage.custody`).
+The store is one sorted map of rows, whose kinds `layout` defines. Commits are not synced. Each start returns it to its
+checkpoint (`storage.checkpoints`), from which the log is applied again. `storage.custody` judges one that has none.
 
 LMDB has no checksums, so three checks guard against rows that damage hides. A read verifies the rows beside its key or
 range (`integrity.verified_reads`). *Tallies*, sums over small groups of rows other than items, prove that a group is
@@ -37,13 +36,12 @@ from trizone.storagenode.storage.integrity.verified_reads import (
     rows_from,
 )
 from trizone.storagenode.storage.large_stores import LargeStores
-from trizone.storagenode.storage.lmdb_copy import Convert, LmdbCopy
 from trizone.storagenode.storage.lmdb_environment import Environment
 from trizone.storagenode.storage.lmdb_walks import WalkReader, new_walk
 from trizone.storagenode.storage.map_size import FIRST_MAP_BYTES
 from trizone.storagenode.storage.memory_environment import MemoryEnvironment
 from trizone.storagenode.storage.pinned_file import PinnedFile
-from trizone.storagenode.storage.row_form import RowForm, Rows
+from trizone.storagenode.storage.row_form import Convert, RowForm, Rows
 from trizone.storagenode.storage.row_sums import (
     ALL,
     Moved,
@@ -65,7 +63,7 @@ EXAMINED_ENTRIES: Final = 16
 class LmdbStore:
     """The LMDB store of one replica. `store.Store` documents the contract of its methods.
 
-    One thread at a time uses it; only syncs, copies and the slices of a walk run beside that thread. Values are
+    One thread at a time uses it; only syncs, pinned files and the slices of a walk run beside that thread. Values are
     deflated and encrypted here (`row_form`), so callers see plain rows.
     """
 
@@ -81,7 +79,6 @@ class LmdbStore:
         syncs: bool = True,
         disk: Disk | None = None,
         large: LargeStores = LargeStores(),  # noqa: B008
-        is_relied_on: bool = False,
     ) -> None:
         """Open the store at `path`, or create it in an existing folder. Without a path, it stays in memory.
 
@@ -91,7 +88,6 @@ class LmdbStore:
         - `syncs`: if False, `sync` does nothing.
         - `disk`: the store has checkpoints on this disk.
         - `large`: the rule by which it is large.
-        - `is_relied_on`: the log relies on its checkpoint, whatever the record says.
 
         Raises StoreBroken if it is damaged or another replica's, and StoreUnknown if a newer version of Trizone wrote
         it.
@@ -111,7 +107,7 @@ class LmdbStore:
         self._sum = RowSum()
         self.keys, self.encrypted = ReplicaKeys(), False
         try:
-            self._keep_checkpoints(is_relied_on=is_relied_on)
+            self._keep_checkpoints()
             self.encrypted = self._raw_meta_row(layout.ENCRYPTION_KEY) is not None
             self._claim(partition, replica, copied=copied)
             self._applied = self._load_applied()
@@ -369,12 +365,9 @@ class LmdbStore:
         """Return the sum of the rows' hashes, from memory."""
         return self._sum.current(self.keys)
 
-    def begin_walk(self, *, frozen: bool = False) -> RowWalk:
-        """Start a walk that verifies all rows in slices: as they are now if `frozen`, or else following writes."""
-        walk = self._sum.follow(RowWalk() if frozen else new_walk(self._environment))
-        if frozen:
-            self._reader_for(walk).freeze(self.row_sum())
-        return walk
+    def begin_walk(self) -> RowWalk:
+        """Start a walk that verifies all rows in slices, and follows the writes in between."""
+        return self._sum.follow(new_walk(self._environment))
 
     def walk_slice(self, walk: RowWalk, rows_max: int) -> Callable[[], None]:
         """Return a function that checks the walk's next slice as it is now, and that may run in any thread."""
@@ -404,10 +397,10 @@ class LmdbStore:
             self._keep_checkpoints()
         return self._environment
 
-    def _keep_checkpoints(self, *, is_relied_on: bool = False) -> None:
+    def _keep_checkpoints(self) -> None:
         if self._disk is not None and isinstance(self._environment, Environment):
             self.checkpoints = self._environment.keep_checkpoints(self._disk)
-            self.checkpoints.resume(is_relied_on=is_relied_on)
+            self.checkpoints.resume()
 
     def sync(self) -> None:
         """Make everything on the disk durable."""
@@ -417,15 +410,6 @@ class LmdbStore:
     def space(self) -> Space:
         """Return the size of the file up to its last page, and that of the pages in use."""
         return self._environment.space()
-
-    def copy(self, *, packed: bool = False) -> LmdbCopy:
-        """Start a point-in-time copy. Its read transaction lasts until it is closed, so the file may grow meanwhile.
-
-        A packed copy has its rows in the form of `conversion`.
-        """
-        convert = self.conversion() if packed else None
-        applied = layout.decode_applied(self.row(layout.APPLIED_KEY))
-        return self._on_disk().copy(applied, packed=packed, convert=convert)
 
     def conversion(self) -> Convert | None:
         """Return the function that deflates the plain rows of a large store, if they can be encrypted again."""
@@ -450,7 +434,7 @@ class LmdbStore:
         self._is_large = self.is_large
 
     def close(self) -> None:
-        """Close without syncing. This ends copies, and waits for a running sync or slice of a walk."""
+        """Close without syncing. This ends its pins, and waits for a running sync or slice of a walk."""
         self._end_walk()
         self._environment.close()
 

@@ -54,10 +54,17 @@ class LmdbStores:
             # Created with the first replica, after the data folder's owner has been checked.
             self._disk.make_directory(path)
             self._disk.sync_directory(self._directory)
-        allocate_lock_file(self._disk, path)
+        return self._open(partition, replica)
+
+    def _open(self, partition: int, replica: int) -> LmdbStore:
+        """Open the store in a replica's own folder. One that has applied anything has a checkpoint afterwards."""
+        allocate_lock_file(self._disk, path := self._path(partition, replica))
         store = LmdbStore(path, partition, replica, syncs=self._syncs, disk=self._disk, large=self.large)
         try:
             self._disk.sync_directory(path)
+            assert store.checkpoints is not None
+            if store.applied().position and not store.checkpoints.base_position:
+                store.checkpoints.begin(store.applied())()
         except BaseException:
             store.close()
             raise
@@ -85,10 +92,7 @@ class LmdbStores:
         roll_back(self._disk, path)  # without a valid record, the newest state may still prove intact
         if damage := self.structural_damage(partition, replica):
             raise StoreBroken(damage)
-        allocate_lock_file(self._disk, path)
-        return LmdbStore(
-            path, partition, replica, syncs=self._syncs, disk=self._disk, large=self.large, is_relied_on=True
-        )
+        return self._open(partition, replica)
 
     def has_begun(self, partition: int, replica: int) -> bool:
         """Whether the replica's store began in memory, in this run or an earlier one."""

@@ -46,10 +46,6 @@ class WalkReader:
     plain_rows: Callable[[Rows], Rows]
     """Decrypts stored rows, and inflates them if the walk `inflates`."""
 
-    def freeze(self, row_sum: int) -> None:
-        """Bind a new walk to the store's rows as they are now."""
-        self.walk.freeze(self._rows([ALL]), row_sum)
-
     def next_slice(self, rows: int, lock: threading.Lock) -> Callable[[], None]:
         """Return a function that checks the next slice of the store as it is now, in any thread and under the lock."""
         with _voiding_on_error(self.walk), ExitStack() as opened:
@@ -60,8 +56,6 @@ class WalkReader:
     def _prepare(self, rows: int, opened: ExitStack) -> Callable[[], None]:
         """Open the transaction or file that the slice reads, and return its work."""
         walk, environment = self.walk, self.environment
-        if walk.frozen is not None:
-            return partial(walk.take, walk.frozen.rows, rows)
         if not isinstance(walk, FileWalk) or walk.stage is WalkStage.GAPS:
             gaps = walk.gaps(rows)
             found = opened.enter_context(closing(self._rows(gaps)))
@@ -83,7 +77,6 @@ class WalkReader:
 
     def _rows(self, ranges: list[KeyRange]) -> Rows:
         """Yield the plain rows of some ranges, from one read transaction."""
-        # A frozen walk keeps the result, which must not keep the walk in turn.
         is_new, checked, keys, plain_rows = self.walk.is_new, self.walk.found, self.keys, self.plain_rows
 
         def read(reading: Transaction) -> Rows:

@@ -21,8 +21,8 @@ from trizone.storagenode.core.store_errors import ReadInterrupted, StoreBroken
 from trizone.storagenode.storage.checkpoints.keeping import PinnedState
 from trizone.storagenode.storage.compact_size import compact_bytes
 from trizone.storagenode.storage.file_pieces import as_broken, encode_piece
-from trizone.storagenode.storage.lmdb_copy import Convert
 from trizone.storagenode.storage.range_shares import range_shares
+from trizone.storagenode.storage.row_form import Convert
 from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES
 from trizone.storagenode.storage.store_folder import StoreFolder
 from trizone.storagenode.storage.write_batch import Applied

@@ -1,11 +1,11 @@
 """Turns a store's plain rows into those of its file and back: a value is first deflated, and then encrypted. Pure.
 
 `deflated_rows` and `encrypted_rows` define the two steps. All that lies above this layer sees plain rows: checksums,
-row sums, sizes and capacity units. Only tallies, snapshots and the file itself have the stored ones, and a range
+row sums, sizes and capacity units. Only tallies and the file itself have the stored ones, and a range
 copy passes deflated ones on.
 """
 
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from contextlib import closing, suppress
 from itertools import islice
 
@@ -27,6 +27,8 @@ from trizone.storagenode.storage.integrity.verified_reads import Row
 from trizone.storagenode.storage.row_sums import verify_row
 
 Rows = Generator[Row]
+type Convert = Callable[[list[Row]], list[Row]]
+"""Gives some rows another stored form."""
 
 
 class RowForm:

@@ -13,13 +13,12 @@ kind of row (`layout.py`). A *locked* replica lacks its encryption keys, and sto
 """
 
 import struct
-from collections.abc import Generator, Iterable, Iterator
+from collections.abc import Generator, Iterable
 from contextlib import closing
 from dataclasses import dataclass
 from hashlib import blake2b
-from itertools import chain, islice
 from math import inf
-from typing import Final, NamedTuple, Protocol
+from typing import Final, Protocol
 from weakref import WeakSet
 
 from trizone.dynamo import codec
@@ -104,13 +103,6 @@ def verify_row(key: bytes, value: bytes) -> None:
             raise StoreBroken("a row has an unknown name")
     elif kind != layout.EXPIRY[0] or value:  # an intact expiry row is empty, and has no checksum
         layout.unchecked(value)  # raises if the CRC is wrong
-
-
-class FrozenRows(NamedTuple):
-    """A store's rows and their kept sum at one moment. The read transaction ends with the last reference to them."""
-
-    rows: Iterator[tuple[bytes, bytes]]
-    row_sum: int
 
 
 @dataclass(eq=False, slots=True)
@@ -198,8 +190,6 @@ class RowWalk:
         """Whether the walk has reached the end."""
         self.void = False
         """The store was replaced or closed, or a slice has failed: the walk is of no use."""
-        self.frozen: FrozenRows | None = None
-        """If set, the walk checks these rows, and ignores later writes."""
         self.inflates = True
         """Whether it also proves that deflated items inflate to what was written. That can double its time."""
         self.disk_reads = 0
@@ -207,11 +197,6 @@ class RowWalk:
         self.written_rows = 0
         """The rows that were written while it ran."""
         self._during: Moved | None = None  # the writes since the running slice began; None between slices
-
-    def freeze(self, rows: Iterator[tuple[bytes, bytes]], row_sum: int) -> None:
-        """Bind a new walk to all of the store's rows as they are now."""
-        first = list(islice(rows, 1))  # opens the read transaction
-        self.frozen = FrozenRows(chain(first, rows), row_sum)
 
     def gaps(self, rows: int) -> list[KeyRange]:  # noqa: ARG002
         """Return the ranges that the next slice of so many rows reads, in order."""
@@ -239,8 +224,6 @@ class RowWalk:
 
     def moved(self, changes: Moved) -> None:
         """Account for a write. During a slice this is put off, since it is not yet known how far that will get."""
-        if self.frozen is not None:
-            return
         self.written_rows += len(changes)
         if self._during is not None:
             self._during += changes

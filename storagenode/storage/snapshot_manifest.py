@@ -1,13 +1,12 @@
-"""The snapshot manifest format. A snapshot exists only if its manifest is intact.
+"""The manifest, which describes the copy of a store that a replica gets from a peer.
 
     magic 4 | CRC-32 u32 of the rest | partition u64 | replica u64 | position u64 | epoch u64 | membership version u64 |
     data bytes u64 | chunk bytes u32 | membership bytes u32 | membership | CRC-32 u32 of each chunk |
     if the data is packed, the bytes of its rows u64
 
-Integers are little-endian. The replica is the one whose store was copied; a snapshot that was fetched from another node
-still names that node's replica. The data is a separate file with a copy of the whole store, in one of the forms of
-`lmdb_copy`: *paged*, which is LMDB's own file, or *packed*, which has only the rows. Position, epoch and membership are
-Raft's index, term and set of replicas at that state.
+Integers are little-endian. The replica is the one whose store was copied. Position, epoch and membership are Raft's
+index, term and set of replicas at that state. A pinned file's manifest has no checksums. The other forms of data are
+those of release 0.7.0 and older (`trizone/migration/old_snapshots.py`).
 """
 
 import struct

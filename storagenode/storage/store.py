@@ -7,7 +7,6 @@ A store is one sorted map. An item is addressed by its *row key*; a *whole key* 
 power cut. An *operation id* identifies a write across retries. An *envelope* is an authenticated ciphertext.
 """
 
-from collections import deque
 from collections.abc import Callable, Generator, Sequence
 from typing import Final, NamedTuple, Protocol
 
@@ -25,7 +24,6 @@ __all__ = [
     "EMPTY",
     "SCHEMA",
     "Applied",
-    "CopyProgress",
     "Generation",
     "IndexCount",
     "OperationIdRow",
@@ -34,7 +32,6 @@ __all__ = [
     "Staged",
     "Store",
     "StoreBroken",
-    "StoreCopy",
     "StoreError",
     "StoreFull",
     "Stores",
@@ -52,57 +49,6 @@ class Space(NamedTuple):
     file: int
     live: int
     """The bytes that hold rows. The rest is free for reuse."""
-
-
-class CopyProgress:
-    """How far a packed copy has got. Its own thread runs ahead of its reader. A copy of pages does not advance it."""
-
-    def __init__(self) -> None:
-        self.last_key = b""
-        """The last whole key that the copy's thread has read from the store."""
-        self.rows = 0
-        """The rows that the copy's reader has taken."""
-        self._blocks: deque[tuple[int, int]] = deque()
-        self._taken_bytes = 0  # of the blocks that are still listed
-
-    def add_block(self, size: int, rows: int, last_key: bytes) -> None:
-        """Record the next `size` bytes of the copy, before they are written."""
-        self._blocks.append((size, rows))
-        self.last_key = last_key
-
-    def take(self, size: int) -> None:
-        """Record that the reader has taken so many more bytes."""
-        self._taken_bytes += size
-        while self._blocks and self._blocks[0][0] <= self._taken_bytes:
-            block_bytes, rows = self._blocks.popleft()
-            self._taken_bytes -= block_bytes
-            self.rows += rows
-
-
-class StoreCopy(Protocol):
-    """A compact copy of a store as it was at one moment, in the store's own form. Reads and writes go on meanwhile."""
-
-    progress: CopyProgress
-    closed: bool
-
-    @property
-    def applied(self) -> Applied:
-        """How far the log was applied at that moment."""
-        ...
-
-    @property
-    def row_bytes(self) -> int:
-        """The uncompressed size of a packed copy that was read to its end; otherwise 0."""
-        ...
-
-    def read(self, size: int) -> bytes:
-        """The next `size` bytes, fewer only at the end; blocks. Raises StoreError, also when it was closed, or
-        its store ended it (ReadInterrupted), which may happen at any time."""
-        ...
-
-    def close(self) -> None:
-        """End it, finished or not. Closing the store does so, too."""
-        ...
 
 
 class StoreRows(Protocol):
@@ -212,8 +158,8 @@ class Store(StoreRows, Protocol):
         """Return whether the rows that are written now are deflated."""
         ...
 
-    def begin_walk(self, *, frozen: bool = False) -> RowWalk:
-        """Start a sliced walk over all rows, as they are now if `frozen`. Replacing or closing the store voids it."""
+    def begin_walk(self) -> RowWalk:
+        """Start a sliced walk over all rows. Replacing or closing the store voids it."""
         ...
 
     def walk_slice(self, walk: RowWalk, rows_max: int) -> Callable[[], None]:
@@ -233,10 +179,6 @@ class Store(StoreRows, Protocol):
 
     def space(self) -> Space:
         """The store's size."""
-        ...
-
-    def copy(self, *, packed: bool = False) -> StoreCopy:
-        """Start a point-in-time copy, of only the rows if `packed`. Call it on the thread that calls `write`."""
         ...
 
     def take_over(self, other: Store) -> None:
@@ -302,13 +244,6 @@ class Generation(Swap, Protocol):
         """Have the written pages at these offsets outlast the others in memory."""
         ...
 
-    def decode(self, data: bytes, sync_bytes: int = SYNC_BYTES) -> Callable[[], None]:
-        """Decode the next bytes of a `StoreCopy`, and return the function that writes them.
-
-        That function syncs once `sync_bytes` are unsynced. Another thread may decode further bytes while it runs.
-        """
-        ...
-
     def open(self) -> Store:
         """Open the fully written store. Raises StoreBroken if it is no copy of the partition."""
         ...
@@ -345,7 +280,7 @@ class Stores(Protocol):
         ...
 
     def reopen(self, partition: int, replica: int, *, trusts_cache: bool = False) -> Store:
-        """Return a closed store to its checkpoint, check its pages as the disk has them, and open it as relied on.
+        """Return a closed store to its checkpoint, check its pages as the disk has them, and open it.
 
         A generation that was not chosen gives way to the former one. Raises StoreError, OSError.
         """

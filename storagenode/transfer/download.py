@@ -12,7 +12,7 @@ from trizone.migration.old_snapshots import SnapshotUnpacker
 from trizone.storagenode.core.store_errors import DAMAGE, StoreError, StoreLocked, is_system_call_error
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.snapshots.walking import RowsDamaged, require_whole
+from trizone.storagenode.replicas.walking import RowsDamaged, require_whole
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.received_file import ReceivedFile
 from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES, Manifest

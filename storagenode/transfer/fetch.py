@@ -13,13 +13,13 @@ from trizone.cluster.runtime.tasks import start
 from trizone.cluster.wire.replication_pb2 import SnapshotReply, SnapshotRequest
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.replicas.replacing.sources import Offers, choose_sources
-from trizone.storagenode.snapshots.leases import LEASE_S, URGENT_LEASE_S
+from trizone.storagenode.replicas.replacing.sources import choose_sources
 from trizone.storagenode.storage.snapshot_manifest import decode_manifest
 from trizone.storagenode.transfer.calls import PIECES_MAX, SourceCalls
 from trizone.storagenode.transfer.download import NO_FILE, Download
 from trizone.storagenode.transfer.intake import Intake
 from trizone.storagenode.transfer.progress import DownloadProgress
+from trizone.storagenode.trimming.leases import LEASE_S, URGENT_LEASE_S
 
 QUICK_CALL_S: Final = 0.5
 """After a slower call, the next one asks for a single piece."""
@@ -81,21 +81,20 @@ class Fetch:
     def sources(self) -> list[int]:
         """Return the nodes to ask, best first. There is none while no peer's state is wanted, or may be taken."""
         hosted, replica = self.hosted, self.hosted.replica
-        if hosted.dropped or replica.wanted_snapshot is None or hosted.lifecycle.store_state.is_postponed:
+        if hosted.dropped or replica.wanted_snapshot is None:
             return []
         if self.named:
             return [node] if (node := hosted.node_of(self.named)) else []
         if hosted.store.is_stand_in:  # its repair tries the checkpoint, and then asks each peer
             return []
         needs_any = replica.lacks_state and not hosted.health.is_damaged  # a repair asks each peer itself
-        offers = Offers(
-            has_parent=self.awaits_split(),
-            leader=replica.leader,
-            hears_leader=replica.hears_leader(self._now()),
-            live_peer=self.live_peer if needs_any else 0,
+        hears_leader, live_peer = replica.hears_leader(self._now()), self.live_peer if needs_any else 0
+        best = (
+            []
+            if self.awaits_split()
+            else choose_sources(replica.leader, hears_leader=hears_leader, live_peer=live_peer)
         )
-        first = next(iter(choose_sources(offers)), 0)
-        nodes = [hosted.node_of(first), *self._listed_peers()] if first and isinstance(first, int) else []
+        nodes = [hosted.node_of(best[0]), *self._listed_peers()] if best else []
         if self.download is not None and self.download.manifest.position >= replica.wanted_snapshot:
             nodes.insert(0, self.download.node)  # it stays the source if another replica becomes the leader
         return [node for node in dict.fromkeys(nodes) if node and node != self._parts.identity.node]

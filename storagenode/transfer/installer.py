@@ -23,7 +23,7 @@ from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.replacer import HalfReplaced, Replacement
-from trizone.storagenode.snapshots.walking import RowsDamaged
+from trizone.storagenode.replicas.walking import RowsDamaged
 from trizone.storagenode.storage.store import Staged
 from trizone.storagenode.transfer.calls import SourceCalls
 from trizone.storagenode.transfer.download import Download
@@ -174,7 +174,7 @@ class Installer:
     async def _fetch_and_install(self, fetch: Fetch) -> None:
         hosted, is_installed, is_damaged = fetch.hosted, False, False
         self._progress[hosted.partition_id] = fetch.progress
-        hosted.lifecycle.await_snapshot(Cause.PEER)
+        hosted.lifecycle.begin_fetching()
         try:
             if (download := await fetch.pull(lambda: self._queued > 0)) is not None:
                 is_installed = await self._put_in_place(fetch, download)
@@ -185,7 +185,7 @@ class Installer:
             fetch.close()
             raise
         finally:
-            hosted.lifecycle.stop_awaiting(Cause.PEER)
+            hosted.lifecycle.end_fetching()
             await fetch.discard(tells_source=not is_installed, is_damaged=is_damaged)
 
     async def _put_in_place(self, fetch: Fetch, download: Download) -> bool:
@@ -212,7 +212,4 @@ class Installer:
             return False
         is_needed = partial(is_wanted, hosted, position)
         replacement = Replacement(Cause.PEER, build, is_needed, manifest=download.manifest, on_resumed=count)
-        if is_installed := await self._parts.replacer.replace(hosted, replacement):
-            remove = partial(self._parts.folder.remove_all, hosted.partition_id, hosted.replica.replica)
-            await self._parts.executor.run(remove)  # they are older, or copies of the store that was replaced
-        return is_installed
+        return await self._parts.replacer.replace(hosted, replacement)

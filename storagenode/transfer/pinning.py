@@ -10,7 +10,7 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.pins import bound_reader
-from trizone.storagenode.snapshots.walking import RowsDamaged
+from trizone.storagenode.replicas.walking import RowsDamaged
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 
 _log = logging.getLogger(__name__)

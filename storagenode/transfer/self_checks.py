@@ -14,7 +14,7 @@ from trizone.storagenode.core.store_errors import StoreLocked
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.states import StorePurpose
-from trizone.storagenode.snapshots.walking import require_whole
+from trizone.storagenode.replicas.walking import require_whole
 from trizone.storagenode.storage.file_pieces import FileCheck
 from trizone.storagenode.transfer.calls import charged_bytes
 from trizone.storagenode.transfer.pinning import FilePin, reporting_failure

@@ -27,14 +27,14 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.peers import replica_on
 from trizone.storagenode.replicas.states import StorePurpose
-from trizone.storagenode.snapshots.leases import CHECK_INTERVAL_S
-from trizone.storagenode.snapshots.trimmer import LogTrimmer
 from trizone.storagenode.state.commands.indexes import encode_read
 from trizone.storagenode.storage.pinned_file import PinnedFile
 from trizone.storagenode.storage.snapshot_manifest import Manifest, decode_manifest, encode_manifest
 from trizone.storagenode.transfer.calls import PIECES_MAX, charged_bytes, payload_bytes
 from trizone.storagenode.transfer.pinning import FilePin, reporting_failure
 from trizone.storagenode.transfer.self_checks import RowVerdict, SelfChecks
+from trizone.storagenode.trimming.leases import CHECK_INTERVAL_S
+from trizone.storagenode.trimming.trimmer import LogTrimmer
 
 HOLD_S: Final = 1.0
 """How long a call waits for the rate limit, and then for the disk. The read goes on, and serves the next call."""

@@ -1,18 +1,18 @@
-"""Takes and revokes the checkpoints of a node's stores, as `storage.checkpoints.schedule` decides.
+"""Takes the checkpoints of a node's stores, as `storage.checkpoints.schedule` decides.
 
-Stores are not synced as they are written. A *checkpoint* is a synced state inside a store's LMDB file, to which it
-returns after a power cut. It *pins* its pages, so the file grows while it is written. *Revoking* gives the checkpoint
-up and frees them. A store is *unsaved* if no checkpoint has its latest writes. A checkpoint that the log *relies on* is
-never revoked: the replica's writes are slowed instead, until the next one is durable (`replicas/pins.py`).
+Stores are not synced as they are written. A *checkpoint* is a synced state inside a store's LMDB file, to which a start
+returns. It *pins* its pages, so the file grows while it is written. Near the bound of that growth, the replica's writes
+are slowed until the next one is durable (`replicas/pins.py`). A store is *unsaved* if no checkpoint has its latest
+writes.
 
-One loop watches the stores and revokes. Another takes checkpoints, one at a time, so a slow sync holds up neither.
+One loop watches the stores. Another takes checkpoints, one at a time, so a slow sync does not hold up the first.
 Between checkpoints, it writes back the pages of stores that a bulk load fills, so that they do not reach the disk all
 at once. Other stores are left alone, since clients may soon write the same pages again.
 """
 
 import asyncio
 from collections.abc import Awaitable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from itertools import cycle
 from math import inf
 from typing import Final
@@ -25,7 +25,7 @@ from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.pins import PinBound
 from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
-from trizone.storagenode.storage.checkpoints.schedule import CheckpointStep, Schedule, Unsaved
+from trizone.storagenode.storage.checkpoints.schedule import Schedule, Unsaved
 
 CHECK_INTERVAL_S: Final = 0.2
 ENTRIES_PER_CHECK: Final = 16
@@ -45,8 +45,9 @@ class _Seen:
 
     position: int
     applied_at: float
-    unsaved_since: float | None = None  # when it was first seen unsaved after the last checkpoint or revocation
+    unsaved_since: float | None = None  # when it was first seen unsaved after the last checkpoint
     not_before: float = 0.0  # the time of the next attempt, after a failure
+    logged_bytes: int = 0  # what the replica had logged when its last checkpoint began
 
 
 class Checkpointing:
@@ -54,16 +55,23 @@ class Checkpointing:
 
     def __init__(self, parts: NodeParts, schedule: Schedule) -> None:
         self._parts = parts
-        self._schedule = replace(schedule, large_bytes=parts.settings.large_store_bytes)
+        self._schedule = schedule
         self._touched = parts.replicas.watchlist(lambda _: False)  # lists the replicas with events since its last call
         self._seen: dict[int, _Seen] = parts.replicas.notes()
-        self._due: dict[int, float] = parts.replicas.notes()  # by partition: pinned bytes as a share of its budget
+        self._due: dict[int, float] = parts.replicas.notes()  # by partition: its urgency
         self._loaded: dict[int, Checkpoints] = parts.replicas.notes()  # the stores that await a write-back
         self._bounded: set[HostedReplica] = set()
         self._wanted = asyncio.Event()
+        self.taken = 0
+        self.last_taken_at: float | None = None
+
+    def logged_since(self, partition: int) -> int:
+        """Return the bytes that the partition has logged since its last checkpoint, or since the node started."""
+        seen = self._seen.get(partition)
+        return self._parts.log.appended_bytes(partition) - (0 if seen is None else seen.logged_bytes)
 
     async def run_checks(self) -> None:
-        """Find the stores whose checkpoints are due, and revoke those that cost too much, until cancelled."""
+        """Find the stores whose checkpoints are due, until cancelled."""
         checks = 0
         while True:
             await asyncio.sleep(CHECK_INTERVAL_S)
@@ -73,7 +81,7 @@ class Checkpointing:
             for hosted in examined:
                 if _is_unsaved(hosted) and (checkpoints := hosted.store.checkpoints) is not None:
                     with containing(hosted, ReplicaWork.CHECKPOINT):
-                        await self._check(hosted, checkpoints)
+                        self._check(hosted, checkpoints)
 
     def _is_busy(self, hosted: HostedReplica) -> bool:
         if (checkpoints := hosted.store.checkpoints) is not None and (checkpoints.has_loaded or checkpoints.is_wanted):
@@ -81,22 +89,16 @@ class Checkpointing:
         seen = self._seen.get(hosted.partition_id)
         return seen is None or hosted.store.applied().position - seen.position >= ENTRIES_PER_CHECK
 
-    async def _check(self, hosted: HostedReplica, checkpoints: Checkpoints) -> None:
-        """Note an unsaved store's progress, and queue or revoke its checkpoint if that is due."""
+    def _check(self, hosted: HostedReplica, checkpoints: Checkpoints) -> None:
+        """Note an unsaved store's progress, and queue its checkpoint if that is due."""
         now, position = self._parts.clock.boottime(), hosted.store.applied().position
         seen = self._seen.setdefault(hosted.partition_id, _Seen(position, now))
         if seen.position != position:
             seen.position, seen.applied_at = position, now
         if seen.unsaved_since is None:
             seen.unsaved_since = now
-        if now < seen.not_before:
-            return
-        is_allowed = _may_take(hosted, checkpoints)
-        action = self._decide(hosted, checkpoints, seen, now) if is_allowed else CheckpointStep.REVOKE
-        if action is CheckpointStep.REVOKE and checkpoints.is_pinning and not checkpoints.is_relied_on:
-            self._due.pop(hosted.partition_id, None)
-            seen.unsaved_since = None
-            await self._await(hosted, self._parts.custody.revoke(hosted, self._parts.executor))
+        if now >= seen.not_before and hosted.allows(StorePurpose.CHECKPOINT):
+            self._decide(hosted, checkpoints, now - seen.unsaved_since, now - seen.applied_at)
 
     def _bound(self, hosted: HostedReplica, checkpoints: Checkpoints, limit_bytes: int, pinned_bytes: int) -> None:
         """Slow the replica's writes while its checkpoint pins nearly so much, and have the next one taken first."""
@@ -110,14 +112,11 @@ class Checkpointing:
     async def _advance(self, hosted: HostedReplica, checkpoints: Checkpoints, bound: PinBound) -> None:
         """Ask for checkpoints until the pin is far from its bound, or they fail."""
         try:
-            while bound.hurries and checkpoints is hosted.store.checkpoints and checkpoints.is_relied_on:
+            while bound.hurries and checkpoints is hosted.store.checkpoints:
                 if bound.holds:
                     hosted.applying.flush()  # these entries are answered, so a read would apply them
-                if (
-                    checkpoints.is_current
-                    or not _may_take(hosted, checkpoints)
-                    or self._is_failing(hosted, checkpoints)
-                ):
+                is_stuck = not hosted.allows(StorePurpose.CHECKPOINT) or self._is_failing(hosted, checkpoints)
+                if checkpoints.is_current or is_stuck:
                     break
                 self._queue(hosted, inf)
                 bound.check(checkpoints.pinned_bytes())
@@ -138,31 +137,25 @@ class Checkpointing:
         self._due[hosted.partition_id] = urgency
         self._wanted.set()
 
-    def _decide(
-        self, hosted: HostedReplica, checkpoints: Checkpoints, seen: _Seen, now: float
-    ) -> CheckpointStep | None:
-        """Return the step that is due, if any. Queue a checkpoint or a write-back for `run_syncs`."""
-        assert seen.unsaved_since is not None
+    def _decide(self, hosted: HostedReplica, checkpoints: Checkpoints, age_s: float, idle_s: float) -> None:
+        """Queue a checkpoint or a write-back for `run_syncs` if one is due, and bound the pin."""
         try:
             live, pinned = hosted.store.space().live, checkpoints.pinned_bytes()
         except (StoreBroken, StoreFull) as error:
             self._cannot_read(hosted, error)
-            return None
-        age_s, idle_s = now - seen.unsaved_since, now - seen.applied_at
-        is_wanted = checkpoints.is_wanted or checkpoints.lacks_base
-        flags = checkpoints.delays_resize, hosted.store.is_large, checkpoints.is_relied_on, is_wanted
-        store = Unsaved(live, pinned, checkpoints.is_pinning, age_s, idle_s, *flags)
+            return
         # Deletes must not grow the file of a table that fills the disk, by the pages that a checkpoint pins.
         is_short = self._parts.space.short or hosted.table_id in self._parts.peers.blamed.own
-        action = self._schedule.decide(store, short_of_space=is_short)
-        if action is CheckpointStep.TAKE and checkpoints.may_begin:
-            self._queue(hosted, pinned / self._schedule.budget_bytes(live) + (checkpoints.is_relied_on and is_wanted))
-        if checkpoints.is_relied_on:
-            self._bound(hosted, checkpoints, self._schedule.limit_bytes(live), pinned)
+        is_wanted = checkpoints.is_wanted or checkpoints.delays_resize or not checkpoints.is_settled
+        if not checkpoints.base_position:  # a start would rebuild it, which takes time and space
+            is_wanted |= is_short or hosted.store.is_large
+        urgency = self._schedule.urgency(Unsaved(live, pinned, age_s, idle_s, is_wanted), short_of_space=is_short)
+        if urgency is not None and checkpoints.may_begin:
+            self._queue(hosted, urgency)
+        self._bound(hosted, checkpoints, self._schedule.limit_bytes(live), pinned)
         if checkpoints.has_loaded:
             self._loaded[hosted.partition_id] = checkpoints
             self._wanted.set()
-        return action
 
     async def run_syncs(self) -> None:
         """Take the checkpoints that are due, and write back loads, until cancelled.
@@ -193,7 +186,7 @@ class Checkpointing:
 
     async def _take(self, hosted: HostedReplica) -> None:
         checkpoints = hosted.store.checkpoints
-        if checkpoints is None or not checkpoints.is_unsaved or not _may_take(hosted, checkpoints):
+        if checkpoints is None or not checkpoints.is_unsaved or not hosted.allows(StorePurpose.CHECKPOINT):
             return
         if not checkpoints.may_begin:  # a later check finds it due again
             return
@@ -202,10 +195,17 @@ class Checkpointing:
         except (StoreBroken, StoreFull) as error:
             self._cannot_read(hosted, error)
             return
-        self._seen[hosted.partition_id].unsaved_since = None
+        seen, taken = self._seen[hosted.partition_id], checkpoints.taken
+        seen.unsaved_since, logged_bytes = None, self._parts.log.appended_bytes(hosted.partition_id)
         with checkpoints.suspended():
             await self._await(hosted, self._parts.executor.run(finish))
-        if checkpoints.delays_resize and checkpoints.is_relied_on and not hosted.dropped:
+        if checkpoints.taken > taken:
+            self.taken, self.last_taken_at, seen.logged_bytes = (
+                self.taken + 1,
+                self._parts.clock.boottime(),
+                logged_bytes,
+            )
+        if checkpoints.delays_resize and not hosted.dropped:
             # Only a current checkpoint lets the map grow. Few pages are unsynced now, so the wait is short.
             self._bound(hosted, checkpoints, 0, 0)
 
@@ -232,14 +232,15 @@ class Checkpointing:
         except StoreBroken as error:
             if checkpoints is hosted.store.checkpoints:
                 await hosted.lifecycle.sync_failed(error, self._parts.executor)
-                if hosted.allows(StorePurpose.ADVANCE):  # it was damaged before, so it stays until a peer's copy comes
+                if hosted.allows(
+                    StorePurpose.CHECKPOINT
+                ):  # it was damaged before, so it stays until a peer's copy comes
                     self._retry_later(hosted)
 
 
 def _is_unsaved(hosted: HostedReplica) -> bool:
+    """Return whether the store should take a checkpoint some time. One that has applied nothing has nothing to save."""
     checkpoints = hosted.store.checkpoints
-    return checkpoints is not None and checkpoints.is_unsaved and not hosted.dropped
-
-
-def _may_take(hosted: HostedReplica, checkpoints: Checkpoints) -> bool:
-    return hosted.allows(StorePurpose.ADVANCE if checkpoints.is_relied_on else StorePurpose.CHECKPOINT)
+    if checkpoints is None or not checkpoints.is_unsaved or hosted.dropped:
+        return False
+    return hosted.store.applied().position > 0 or not checkpoints.is_settled

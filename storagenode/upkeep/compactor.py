@@ -9,7 +9,6 @@ is compacted at once, since that may end the refusal of all tables' writes.
 
 import asyncio
 import logging
-from collections.abc import Callable
 from contextlib import closing
 from dataclasses import dataclass, field
 from functools import partial
@@ -103,12 +102,11 @@ class _Known:
 
 
 class Compactor:
-    """Compacts a node's stores, one at a time. `compacted` counts them, and `on_compacted` hears of each."""
+    """Compacts a node's stores, one at a time. `compacted` counts them."""
 
-    def __init__(self, parts: NodeParts, copies: LiveCopies, on_compacted: Callable[[HostedReplica], None]) -> None:
+    def __init__(self, parts: NodeParts, copies: LiveCopies) -> None:
         self._parts = parts
         self._copies = copies
-        self._on_compacted = on_compacted
         self._known: dict[int, _Known] = parts.replicas.notes()
         self.compacted = 0
 
@@ -152,7 +150,6 @@ class Compactor:
         try:
             if await self._copies.rewrite(hosted, Cause.COMPACTION, partial(_may_compact, hosted)):
                 self.compacted += 1
-                self._on_compacted(hosted)
                 return True
         except HalfReplaced:
             raise

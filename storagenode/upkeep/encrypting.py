@@ -1,7 +1,7 @@
 """Encrypts the stores of existing tables while they serve, and then removes every plain copy from the node's disk.
 
 A store is copied into a new file, since free pages keep old rows. Once no store is plain, the log begins a fresh
-segment, snapshots let the older ones go, and the trash is emptied. Every step follows from what is on the disk, so a
+segment, checkpoints let the older ones go, and the trash is emptied. Every step follows from what is on the disk, so a
 restart just repeats the unfinished ones.
 
 *Plain* means not encrypted. `PlainData` (`self._plain`) tracks whether the disk may hold such data, and `is_watched`
@@ -22,7 +22,6 @@ from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.live_copy import LiveCopies, SourceReplaced
 from trizone.storagenode.replicas.replacing.replacer import HalfReplaced
 from trizone.storagenode.replicas.states import StorePurpose
-from trizone.storagenode.snapshots.snapshots import Snapshots
 from trizone.storagenode.storage.custody import is_settled
 from trizone.storagenode.storage.range_copy import SourceDamaged
 
@@ -36,17 +35,16 @@ _log = logging.getLogger(__name__)
 class Encrypting:
     """Works on one store at a time. `rewritten` counts them."""
 
-    def __init__(self, parts: NodeParts, snapshots: Snapshots, copies: LiveCopies) -> None:
+    def __init__(self, parts: NodeParts, copies: LiveCopies) -> None:
         self._plain = parts.plain
         self._clock = parts.clock
         self._log = parts.log
         self._flusher = parts.flusher
-        self._folder = parts.folder
+        self._old_snapshots = parts.old_snapshots
         self._stores = parts.stores
         self._space = parts.space
         self._executor = parts.executor
         self._replicas = parts.replicas
-        self._snapshots = snapshots
         self._copies = copies
         self._not_before: dict[int, float] = parts.replicas.notes()
         self._fresh_after = -1  # the findings of plain data when the log last began afresh
@@ -85,7 +83,6 @@ class Encrypting:
         split = hosted.partition.split
         if await self._copies.rewrite(hosted, Cause.ENCRYPTION, lambda: hosted.partition.split == split):
             self.rewritten += 1
-            self._snapshots.keeper.want_base(hosted)
 
     async def _remove_leftovers(self) -> None:
         """Take the next step in removing plain data from the log and the trash, once all replicas are encrypted."""
@@ -97,12 +94,7 @@ class Encrypting:
             await self._flusher.flushed()
             log.begin_afresh()
             await self._flusher.flushed()
-        if not log.is_fresh:  # older segments remain: ask for snapshots of the replicas that still need them
-            for hosted in self._replicas:
-                covered = log.snapshot_position(hosted.partition_id)
-                segment = log.segment_needed(hosted.partition_id, covered + 1)
-                if segment is not None and segment < log.fresh_segment and hosted.store.applied().position > covered:
-                    self._snapshots.keeper.want_base(hosted)
+        if not log.is_fresh:  # older segments remain until they are trimmed
             return
         await self._executor.run(partial(self._stores.empty_trash, 1 << 62))  # the bytes to free: everything
         if self._fresh_after == plain.findings and not self._stores.trash_bytes and self._replicas_are_encrypted():
@@ -115,19 +107,16 @@ class Encrypting:
                 _log.info("no unencrypted copy of any item is left on this node")
 
     def _replicas_are_encrypted(self) -> bool:
-        """Whether no generation of a store, and no snapshot, is plain. Asks for snapshots in place of plain ones."""
-        done = not (self._replicas.changing or self._copies.has_plain or self._stores.has_unused)
-        for hosted in self._replicas:
-            is_unknown = hosted.locked and not hosted.store.encrypted  # its deferred entries may be plain
-            is_unknown |= hosted.store.is_stand_in or not is_settled(hosted.store)  # its former generation may be
-            if is_unknown or _has_plain_store(hosted) or hosted.replica.wanted_snapshot is not None:
-                done = False
-            elif not all(
-                each.manifest.encrypted for each in self._folder.all(hosted.partition_id, hosted.replica.replica)
-            ):
-                done = False
-                self._snapshots.keeper.want_base(hosted)
-        return done
+        """Whether no generation of a store is plain, and no snapshot of an older release is left."""
+        if self._replicas.changing or self._copies.has_plain or self._stores.has_unused or self._old_snapshots.exist:
+            return False
+        return not any(map(_may_be_plain, self._replicas))
+
+
+def _may_be_plain(hosted: HostedReplica) -> bool:
+    is_unknown = hosted.locked and not hosted.store.encrypted  # its deferred entries may be plain
+    is_unknown |= hosted.store.is_stand_in or not is_settled(hosted.store)  # its former generation may be
+    return is_unknown or _has_plain_store(hosted) or hosted.replica.wanted_snapshot is not None
 
 
 def _has_plain_store(hosted: HostedReplica) -> bool:

@@ -1,11 +1,11 @@
 """Looks after the replicas that have met an unforeseen error (`replicas/errors.py`).
 
 A *halted* replica could not apply an entry. It is locked like one without its encryption keys: it logs and votes, and
-keeps that entry and all later ones unapplied in its store, so that snapshots let the node's log be trimmed.
+keeps that entry and all later ones unapplied in its store, so that checkpoints let the node's log be trimmed.
 `locking.py` has it hand over its leadership, and applies the entries after a restart.
 
 A leader that serves beyond the entry proves that the error was this replica's own. Only such a leader supplies the
-snapshot for its one rebuild, so no copy is replaced when all replicas halt.
+file for its one rebuild, so no copy is replaced when all replicas halt.
 """
 
 import asyncio
@@ -14,9 +14,9 @@ from typing import Final
 from trizone.dynamo.backoff import Backoff
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.snapshots.trimmer import LogTrimmer
-from trizone.storagenode.snapshots.trimming import KEEP_FOR_ALL
 from trizone.storagenode.transfer.installer import Installer
+from trizone.storagenode.trimming.rules import KEEP_FOR_ALL
+from trizone.storagenode.trimming.trimmer import LogTrimmer
 
 CHECK_INTERVAL_S: Final = 0.1
 HAND_OVER_WAIT_S: Final = 0.4

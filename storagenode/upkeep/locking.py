@@ -1,6 +1,6 @@
 """Locks replicas when the key service refuses their keys, and unlocks them when the keys arrive.
 
-A locked replica logs, votes, leads and takes snapshots, but serves nothing (`state.locked`). It is not damaged.
+A locked replica logs, votes, leads and takes checkpoints, but serves nothing (`state.locked`). It is not damaged.
 It cannot decrypt committed entries, so it stores them as they are. These *deferred* entries are replayed when the keys
 arrive. If they grow too large before that, a follower replaces its store with its leader's snapshot.
 
@@ -142,8 +142,8 @@ class Locking:
             self._space.write_failed(error)
             return CHECK_SECONDS
         except DAMAGE as error:
-            # Snapshots copy deferred rows unread. So if the replay fails again after a repair, the replica's own
-            # snapshot has the flaw too, and DIVERGED makes the next repair use a peer's.
+            # No verification decrypts deferred rows. So if the replay fails again after a repair, the replica's
+            # checkpoint has the flaw too, and DIVERGED makes the next repair use a peer's file.
             reason = f"its deferred entries cannot be applied ({error})"
             hosted.events.damaged(hosted, Damage.DIVERGED if hosted in self._broken else Damage.STORE, reason)
             self._broken.add(hosted)

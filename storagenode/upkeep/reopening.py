@@ -1,9 +1,9 @@
-"""Verifies a large store that is in doubt, and lets its replica go on from the store's checkpoint.
+"""Verifies a store that is in doubt, and lets its replica go on from the store's checkpoint.
 
-Such a store is the node's only copy (`storage/custody.py`), so it is repaired where it lies. An empty *stand-in* takes
-its place, with which the replica logs and votes. The store returns to its checkpoint, and its pages and rows are read
-from the disk and verified. The replica then applies its log again. This heals all damage outside the checkpoint, as
-from a failed sync, a damaged lock file or bad memory. `repair.py` asks a peer only if it fails.
+Such a store may be the node's only copy (`storage/custody.py`), so it is repaired where it lies. An empty *stand-in*
+takes its place, with which the replica logs and votes. The store returns to its checkpoint, and its pages and rows are
+read from the disk and verified. The replica then applies its log again. This heals all damage outside the checkpoint,
+as from a failed sync, a damaged lock file or bad memory. `repair.py` tries other sources only if it fails.
 
 After a crash by a signal, the start gives every such store a stand-in, and only its pages are checked.
 """
@@ -23,9 +23,9 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.replacer import HalfReplaced, Replacement
-from trizone.storagenode.snapshots.walking import RowsDamaged, require_whole
+from trizone.storagenode.replicas.walking import RowsDamaged, require_whole
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.custody import Custody, Ids, is_relied_on
+from trizone.storagenode.storage.custody import Custody, Ids, base_position
 from trizone.storagenode.storage.formats import StoreUnknown
 from trizone.storagenode.storage.store import Staged, Store
 
@@ -73,14 +73,14 @@ class Reopening:
         self._reopened_at: dict[int, float] = parts.replicas.notes()
 
     async def attempt(self, hosted: HostedReplica) -> None:
-        """Try once to repair a damaged replica from its checkpoint, if it relies on one. Raises a lack of space.
+        """Try once to repair a damaged replica from its checkpoint, if it has one. Raises a lack of space.
 
         A store whose rows prove damaged is used all the same, so that it can serve the others if no peer has them.
         """
         parts = self._parts
         if hosted.dropped or not hosted.health.faults.isdisjoint(LOG_FAULTS):
             return
-        if _has_checkpoint(hosted.store) and hosted.health.is_worse_than_checkpoint:
+        if base_position(hosted.store) and hosted.health.is_worse_than_checkpoint:
             await self._stand_aside(hosted)
             if parts.clock.boottime() < self._reopened_at.pop(hosted.partition_id, -inf) + RELAPSE_S:
                 return
@@ -153,9 +153,3 @@ class Reopening:
         except RowsDamaged as error:
             reopened.damage = error.__cause__ or error
         return Staged(reopened, store)
-
-
-def _has_checkpoint(store: Store) -> bool:
-    """Return whether the store can return to a relied-on checkpoint: its own, or its former generation's."""
-    checkpoints = store.checkpoints
-    return checkpoints is not None and is_relied_on(store) and (checkpoints.is_settled or checkpoints.base_position > 0)

@@ -1,4 +1,4 @@
-"""Rebuilds a damaged replica from its checkpoint or snapshot and its log, or from another replica.
+"""Rebuilds a damaged replica from its checkpoint and its log, from its whole log, or from another replica.
 
 A repair starts when a read, the scrub or the log reports damage, and retries in the background until the replica is
 rebuilt or dropped. `replicas.health` defines the states that it goes through.
@@ -14,6 +14,7 @@ from collections import deque
 from functools import partial
 from typing import Final
 
+from trizone.cluster.runtime.pace import Pace
 from trizone.dynamo.backoff import Backoff
 from trizone.storagenode.core.log_errors import LogCorrupt, LogError, LogUnreadable
 from trizone.storagenode.core.store_errors import is_out_of_space
@@ -22,12 +23,10 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
-from trizone.storagenode.replicas.replacing.replacer import Replacement
-from trizone.storagenode.replicas.replacing.sources import Local, Offers, choose_sources
+from trizone.storagenode.replicas.replacing.replacer import HalfReplaced, Replacement
+from trizone.storagenode.replicas.replacing.sources import choose_sources
 from trizone.storagenode.replicas.replacing.state import StorePhase
-from trizone.storagenode.snapshots.copier import SnapshotCopier
-from trizone.storagenode.snapshots.walking import RowsDamaged, require_whole
-from trizone.storagenode.storage.snapshot_folder import Snapshot, SnapshotCorrupt
+from trizone.storagenode.replicas.walking import RowsDamaged, require_whole
 from trizone.storagenode.storage.store import Staged, StoreError
 from trizone.storagenode.transfer.fetch import FetchOutcome
 from trizone.storagenode.transfer.installer import Installer
@@ -60,20 +59,19 @@ _log = logging.getLogger(__name__)
 class Repairs:
     """Runs the repairs of a node's replicas, at most one per replica. `repaired` counts the finished ones."""
 
-    def __init__(self, parts: NodeParts, copier: SnapshotCopier, installer: Installer) -> None:
+    def __init__(self, parts: NodeParts, pace: Pace, installer: Installer) -> None:
         self._tasks = parts.tasks
         self._log = parts.log
         self._reader = parts.reader
         self._hand_overs = parts.hand_overs
         self._damaged_segments = parts.damaged_segments
-        self._folder = parts.folder
         self._stores = parts.stores
-        self._copier = copier
+        self._space, self._pace = parts.space, pace
         self._replacer = parts.replacer
         self._installer = installer
         self._executor = parts.executor
         self._replicas, self._topology = parts.replicas, parts.topology
-        self._reopening = Reopening(parts, copier.pace)
+        self._reopening = Reopening(parts, pace)
         self._busy: set[HostedReplica] = set()
         self.repaired = 0
 
@@ -143,7 +141,7 @@ class Repairs:
                 except (OSError, StoreError) as error:
                     if not is_out_of_space(error):
                         raise
-                    self._copier.space.write_failed(error)  # the replica keeps its snapshot and waits
+                    self._space.write_failed(error)
                     self._block(hosted, NEEDS_SPACE)
                 except Exception as error:
                     hosted.contain(ReplicaWork.REBUILD, error)
@@ -208,52 +206,27 @@ class Repairs:
         return False
 
     async def _rebuild_locally(self, hosted: HostedReplica) -> bool:
-        """Rebuild from the local snapshot or an untrimmed log. Later entries are replayed afterwards.
+        """Rebuild from the log if that is whole. Its entries are replayed afterwards.
 
         Returns whether nothing is left to do: the store is replaced, or the replica is dropped.
         """
 
         def is_wanted() -> bool:
             is_fetched = hosted.replica.lacks_state and not hosted.store.is_stand_in
-            return hosted.health.is_damaged and hosted.health.trusts_own_files and not is_fetched
+            has_whole_log = hosted.replica.first_position == 1 and hosted.health.trusts_own_files
+            return hosted.health.is_damaged and has_whole_log and not is_fetched
 
-        replacement = Replacement(Cause.REPAIR, partial(self._build_local_store, hosted), is_wanted)
+        build = partial(self._executor.run, partial(self._empty_store, hosted))
+        replacement = Replacement(Cause.REPAIR, build, is_wanted)
         try:
             return (is_wanted() and await self._replacer.replace(hosted, replacement)) or not hosted.needs_repair
-        except OSError as error:
+        except HalfReplaced:
+            raise
+        except (OSError, StoreError) as error:
             if is_out_of_space(error):
                 raise
             _log.error("partition %d cannot be rebuilt now: %s", hosted.partition_id, error)
             return False
-
-    async def _build_local_store(self, hosted: HostedReplica) -> Staged | None:
-        """Build a store from the first local source that works. Only a lack of space is raised."""
-        snapshot = self._newest_installed(hosted)
-        offers = Offers(hosted.replica.first_position, snapshot_position=0 if snapshot is None else snapshot.position)
-        for source in choose_sources(offers):
-            try:
-                if source is Local.LOG:
-                    return await self._executor.run(partial(self._empty_store, hosted))
-                assert snapshot is not None
-                if self._copier.space.short:  # a corrupt snapshot can give up its space
-                    await self._executor.run(partial(self._folder.verify, snapshot))
-                return await self._copier.restore(hosted, snapshot)
-            except (SnapshotCorrupt, RowsDamaged) as error:
-                _log.error("partition %d cannot be rebuilt from its snapshot: %s", hosted.partition_id, error)
-            except (OSError, StoreError) as error:
-                if is_out_of_space(error):
-                    raise
-                _log.error("partition %d cannot be rebuilt now: %s", hosted.partition_id, error)
-                return None
-        hosted.lifecycle.change_health(Found(Damage.SNAPSHOT, "it has no intact snapshot"))
-        return None
-
-    def _newest_installed(self, hosted: HostedReplica) -> Snapshot | None:
-        """Return the newest local snapshot, skipping downloads that the log does not record yet."""
-        for snapshot in reversed(self._folder.all(hosted.partition_id, hosted.replica.replica)):
-            if snapshot.is_installed(self._log.snapshot_position(hosted.partition_id)):
-                return snapshot
-        return None
 
     def _empty_store(self, hosted: HostedReplica) -> Staged:
         generation = self._stores.stage(hosted.partition_id, hosted.replica.replica)
@@ -273,11 +246,11 @@ class Repairs:
         """
         if hosted.replica.role == "leader":
             await self._declare_beyond_repair(hosted)
-            await self._ask_peers(hosted)  # one whose log is damaged cannot lead, but may have a snapshot
+            await self._ask_peers(hosted)  # one whose log is damaged cannot lead, but may have a store
             return pause_s
         outcomes = await self._ask_peers(hosted)
         while hosted.needs_repair:
-            if outcomes <= {FetchOutcome.REFUSED, FetchOutcome.DAMAGED}:  # no peer has an intact snapshot
+            if outcomes <= {FetchOutcome.REFUSED, FetchOutcome.DAMAGED}:  # no peer has an intact store
                 await self._declare_beyond_repair(hosted)
                 break
             self._block(hosted, NEEDS_SPACE if FetchOutcome.NO_SPACE in outcomes else NEEDS_PEER)
@@ -294,18 +267,17 @@ class Repairs:
         """Ask the leader, the other peers, and then again the reluctant ones, until the replica is intact."""
         replica = hosted.replica
         peers = tuple(each for each in hosted.nodes if each != replica.replica)
-        async with self._replacer.lock:  # a snapshot of the damaged state must not appear during the fetch
-            if not hosted.health.is_damaged:  # a snapshot from the leader was installed meanwhile
+        async with self._replacer.lock:  # a peer's file may be about to replace the store
+            if not hosted.health.is_damaged:
                 return set()
         outcomes: set[FetchOutcome] = set()
-        offers = Offers(leader=replica.leader if replica.leader in peers else 0, peers=peers)
-        turns = deque((source, False) for source in choose_sources(offers))
+        sources = choose_sources(replica.leader if replica.leader in peers else 0, peers=peers)
+        turns = deque((source, False) for source in sources)
         while turns:
             source, insists = turns.popleft()
-            assert isinstance(source, int)
             if hosted.dropped:  # the log has forgotten it too
                 break
-            # The log may be trimmed up to its recorded snapshot during the fetch, unless the state is lost.
+            # The log may be trimmed up to its recorded base during the fetch, unless the state is lost.
             trimmable = 0 if replica.lacks_state else self._log.snapshot_position(hosted.partition_id)
             replica.snapshots.request_repair(max(hosted.health.covers, trimmable))
             hosted.touch()
@@ -313,7 +285,7 @@ class Repairs:
                 turns.append((source, True))
             else:
                 outcomes.add(outcome)
-            replica.snapshots.cancel_repair()  # a replica that waits for another's state takes no snapshots of its own
+            replica.snapshots.cancel_repair()  # a replica that waits for another's state does not release its log
             hosted.touch()
             if not hosted.health.is_damaged:
                 break
@@ -334,7 +306,7 @@ class Repairs:
             return
         try:
             if not (hosted.health.hides_rows or hosted.dropped):
-                await require_whole(hosted.store, self._executor, hosted.pages, self._copier.pace.take)
+                await require_whole(hosted.store, self._executor, hosted.pages, self._pace.take)
         except RowsDamaged as error:
             hosted.found_damage(error.__cause__ or error)
         except StoreError:

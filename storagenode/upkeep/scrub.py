@@ -27,7 +27,7 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.states import ReplicaState, StorePurpose
-from trizone.storagenode.snapshots.walking import ROW_BYTES, steps
+from trizone.storagenode.replicas.walking import ROW_BYTES, steps
 from trizone.storagenode.state.row_agreement import judge
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.integrity.verification import require_intact
@@ -196,7 +196,7 @@ class Scrub:
     # --- the node's log ---
 
     async def check_log(self) -> None:
-        """Verify the log's full segments. A damaged one is recorded, so that snapshots cover it and it is trimmed."""
+        """Verify the log's full segments. A damaged one is recorded, so that checkpoints cover it and it is trimmed."""
         log = self._log
         for segment in range(log.oldest_segment, log.current_segment):
             resume_at = 0

@@ -42,7 +42,7 @@ def plain_files(nodes):
 
 def kill_while_encrypting(node):
     """The launcher starts it again."""
-    eventually(lambda: any(node.glob("snapshots/*-e.data")), timeout=SECONDS, step=0.005)
+    eventually(lambda: any(node.glob("partitions.staged/*/data.mdb")), timeout=SECONDS, step=0.005)
     assert not (node / "encrypted").exists()
     processes = json.loads((node.parents[1] / "run.json").read_text())["processes"]
     (pid,) = (each["pid"] for each in processes if each["name"] == node.name)

@@ -46,7 +46,7 @@ def plain_rows(store):
 
 def damaged_rows(store):
     """Walk over the store, compare the sum, and return how many rows have failed their checksums."""
-    walk = store.begin_walk(frozen=True)
+    walk = store.begin_walk()
     while not walk.whole:
         store.walk_slice(walk, 100)()
         walk.end()

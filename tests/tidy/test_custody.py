@@ -1,4 +1,4 @@
-"""Only `Custody` revokes a checkpoint, or rolls back or deletes a store, which may be its node's only copy."""
+"""Only `Custody` and the migration release the log, or roll back or delete a store."""
 
 import ast
 import re
@@ -9,23 +9,22 @@ from tests.support.sources import PACKAGES, python_files, tree
 
 CUSTODY = "storagenode/storage/custody.py"
 KEEPING, STORES = "storagenode/storage/checkpoints/keeping.py", "storagenode/storage/lmdb_stores.py"
+OLD_STORES, NODE_FOLDER = "trizone/migration/old_stores.py", "trizone/migration/node_folder.py"
 GUARDED = {
     # A use, as a pattern of its source text, and the files that implement it for `Custody`.
-    r"(?!.*custody\.).*\.revoke": {KEEPING},
-    r".*stores(\(.*\))?\.(discard|retire|move_out|roll_back|reopen|adopt|forget_checkpoint)": set(),
+    r".*stores(\(.*\))?\.(discard|retire|move_out|roll_back|reopen|adopt|forget_checkpoint)": {OLD_STORES, NODE_FOLDER},
     r"remove_record": {KEEPING, STORES},
     r"roll_back|write_metas": {STORES, "storagenode/storage/checkpoints/record.py"},
-    r"(?!.*custody\.).*\.(is_relied_on|base_position) =": {KEEPING},
+    r"(?!.*custody\.).*\.base_position =": {KEEPING},
     # These let another generation take over. `Custody` decides which one a start uses.
     r".*generation\.(swap|choose|keep)": {
         "storagenode/replicas/replacing/replacer.py",
-        "storagenode/replicas/replacing/start.py",
+        OLD_STORES,
     },
-    # Besides a checkpoint, these let the log be trimmed: a snapshot, a peer's, and a log replica's leader.
+    # Besides a checkpoint, these let the log be trimmed: a peer's file, and a log replica's leader.
     r".*log\.append_snapshot": {
-        "storagenode/snapshots/copier.py",
         "storagenode/replicas/raft_driver.py",
-        "storagenode/snapshots/trimmer.py",
+        "storagenode/trimming/trimmer.py",
     },
 }
 
@@ -43,7 +42,11 @@ def intrusions(path, module):
 
 
 def test_no_other_module_destroys_a_durable_state():
-    paths = [path for path in python_files(*PACKAGES) if path.startswith(("storagenode/", "trizone/cli/node"))]
+    paths = [
+        path
+        for path in python_files(*PACKAGES)
+        if path.startswith(("storagenode/", "trizone/cli/node", "trizone/migration/"))
+    ]
     assert intrusions("elsewhere", tree(CUSTODY))
     assert not {path: found for path in paths if path != CUSTODY and (found := intrusions(path, tree(path)))}
 
@@ -57,13 +60,11 @@ def test_only_the_stores_delete_folders():
 @pytest.mark.parametrize(
     "code",
     [
-        "await executor.run(checkpoints.revoke)",
-        "hosted.store.checkpoints.revoke()",
         "self._stores.discard(*ids)",
         "partial(parts.stores.retire, 1, 2)",
         "_stores(folder).roll_back(1, 2)",
         "remove_record(disk, folder)",
-        "checkpoints.is_relied_on = False",
+        "checkpoints.base_position = 0",
         "staged.generation.swap(store)",
         "executor.run(generation.choose)",
         "self._log.append_snapshot(partition, epoch, position)",

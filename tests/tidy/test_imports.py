@@ -73,7 +73,7 @@ LAYERS = {
     "trizone.api": "http shapes partiql tables scaling stacks",
     "trizone.router": "core queueing forwarding jobs reads tables transactions streams backups transfers items "
     "access regions triggers stacks apis admin faults",
-    "trizone.storagenode": "core log storage state connections vectors capacity space replicas impairment snapshots "
+    "trizone.storagenode": "core log storage state connections vectors capacity space replicas impairment trimming "
     "transfer splits upkeep feeds serving control",
     "trizone.autoadmin": "catalog consensus plans admission archive calls splits recovery",
     "trizone.toolkit": "terminal local client",

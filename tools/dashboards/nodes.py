@@ -20,7 +20,7 @@ def _node_rate(name: str) -> str:
 NODE = Board(
     "trizone-node",
     "Trizone: a storage node",
-    "Its log, stores, snapshots and scrub.",
+    "Its log, stores, checkpoints and scrub.",
     (
         (
             "Log",
@@ -64,7 +64,7 @@ NODE = Board(
                 ),
                 Panel(
                     "Log on the disk",
-                    "Against its bound; snapshots let it shrink.",
+                    "Against its bound; checkpoints let it shrink.",
                     (
                         _by_node(_node("log_size_bytes")),
                         _by_node(_node("log_size_bytes_max"), "bound"),
@@ -72,8 +72,8 @@ NODE = Board(
                     unit="bytes",
                 ),
                 Panel(
-                    "Log since the last snapshot",
-                    "Of the replica that has most of it: what would be read again after a crash of the machine.",
+                    "Log since the last checkpoint",
+                    "Of the replica that has most of it: what would be read again after a crash.",
                     (_by_node(_node("log_since_snapshot_bytes_max")),),
                     unit="bytes",
                 ),
@@ -139,11 +139,11 @@ NODE = Board(
             ),
         ),
         (
-            "Snapshots and scrub",
+            "Checkpoints and scrub",
             (
                 Panel(
-                    "Snapshots",
-                    "Taken and installed per second.",
+                    "Checkpoints and snapshots",
+                    "Checkpoints taken, and peers' snapshots installed, per second.",
                     (
                         _by_node(_node_rate("snapshots_taken"), "taken"),
                         _by_node(_node_rate("snapshots_installed"), "installed"),

@@ -188,7 +188,7 @@ TABLE = Board(
                 ),
                 Panel(
                     "Bytes on disk by node",
-                    "Stores and snapshots, with indexes and without the log.",
+                    "Stores, with indexes and without the log.",
                     (by_process(f"sum by (instance) ({_STORED})"),),
                     unit="bytes",
                 ),

@@ -19,7 +19,7 @@ from trizone.scenario.definition import Expectations
 from trizone.scenario.experiment import Experiment
 from trizone.scenario.report import RunReport
 from trizone.scenario.workload.tables import WorkloadTables, key_of
-from trizone.storagenode.snapshots.keeper import SNAPSHOT_START_BYTES
+from trizone.storagenode.trimming.trimming import SNAPSHOT_START_BYTES
 from trizone.toolkit.client import connect
 from trizone.toolkit.client.status_model import PartitionStatus, ReplicaStatus
 

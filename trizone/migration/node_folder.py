@@ -3,15 +3,13 @@
 from collections.abc import Iterable
 
 from trizone.cluster.runtime.disk import Disk
-from trizone.storagenode.storage.checkpoints.record import CheckpointKind
 from trizone.storagenode.storage.store import Stores
 
 
 def forget_checkpoints(stores: Stores) -> None:
-    """Remove the records that a release without checkpoints may have outdated. None of those opens a kept store."""
+    """Remove the records that a release without checkpoints may have outdated."""
     for ids in stores.existing():
-        if stores.checkpoint_kind(*ids) is not CheckpointKind.RELIED_ON:
-            stores.forget_checkpoint(*ids)
+        stores.forget_checkpoint(*ids)
 
 
 def remove_half_restored(disk: Disk, store_folders: Iterable[str]) -> None:

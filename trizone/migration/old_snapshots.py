@@ -1,6 +1,6 @@
 """Unpacks a snapshot of release 0.7.0 or older into a new generation of a store.
 
-Such a release sends a small store to its peers in this way. The *paged* form is LMDB's own compact file, which begins
+Such a release keeps and sends a small store in this way. The *paged* form is LMDB's own compact file, which begins
 with zeros. The *packed* form holds only the rows, as they are stored and in order of key:
 
     magic 4 | blocks | a block of no bytes

@@ -6,6 +6,7 @@ from functools import cache
 from typing import Final
 
 RETIRED: Final[dict[str, str]] = {
+    "snapshot_log_bytes": "the log is trimmed behind the stores' checkpoints, and no snapshots are taken",
     "strict": "Trizone always refuses what DynamoDB refuses",
 }
 """What holds instead, by the setting's name. A name here is never used for another setting."""

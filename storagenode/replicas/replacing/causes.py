@@ -12,14 +12,10 @@ from typing import Final, NamedTuple
 class Cause(Enum):
     """The reasons to replace a store."""
 
-    START = auto()
-    """A lost store is restored from its snapshot before the node listens."""
-    POSTPONED = auto()
-    """The same, while the node serves."""
     REPAIR = auto()
-    """A damaged store is rebuilt from the replica's own snapshot or log."""
+    """A damaged store is rebuilt from the replica's whole log."""
     REOPENING = auto()
-    """A large store that was in doubt has been verified at its checkpoint, and replaces its empty stand-in."""
+    """A store that was in doubt has been verified at its checkpoint, and replaces its empty stand-in."""
     PEER = auto()
     """Another replica's file is installed."""
     COMPACTION = auto()
@@ -37,7 +33,6 @@ class Room(Enum):
 
     UNCHECKED = auto()
     """It is simply tried, since the replica is useless without it, or since it frees space."""
-    ALL = auto()
     PART_OF_RESERVE = auto()
     """It leaves the disk's reserve, or half of the free space if that is less."""
     ABOVE_RESERVE = auto()
@@ -76,10 +71,6 @@ class CauseRules(NamedTuple):
 
 
 RULES: Final = {
-    # Nothing else runs yet, and the whole start is repeated with the ballast.
-    Cause.START: CauseRules(Room.UNCHECKED, Resumption.REPLAY, locks=False),
-    # The lost store may have used the reserve too.
-    Cause.POSTPONED: CauseRules(Room.ALL, Resumption.REPLAY, locks=True),
     Cause.REPAIR: CauseRules(Room.UNCHECKED, Resumption.REPLAY, locks=True),
     Cause.REOPENING: CauseRules(Room.UNCHECKED, Resumption.REPLAY, locks=True),
     Cause.PEER: CauseRules(Room.PART_OF_RESERVE, Resumption.INSTALL, locks=True, is_built=True),

@@ -54,7 +54,7 @@ class Replacement:
 
 
 class Replacer:
-    """Replaces the stores of a node's replicas. Snapshots take `lock` too, so a node copies one store at a time."""
+    """Replaces the stores of a node's replicas. With `lock`, a node builds or verifies one store at a time."""
 
     def __init__(self, space: DiskSpace, flusher: Flusher, executor: BlockingExecutor) -> None:
         self.lock = asyncio.Lock()
@@ -138,9 +138,7 @@ def _without_way_back(hosted: HostedReplica) -> Iterator[None]:
 def has_room(space: DiskSpace, cause: Cause, size: int) -> bool:
     """Return whether this cause may write `size` bytes. If not, have trash deleted."""
     room = RULES[cause].room
-    if room is Room.UNCHECKED or space.request(size, keep_reserve=room is Room.ABOVE_RESERVE):
-        return True
-    return room is Room.ALL and size <= space.free
+    return room is Room.UNCHECKED or space.request(size, keep_reserve=room is Room.ABOVE_RESERVE)
 
 
 def _is_wanted(hosted: HostedReplica, replacement: Replacement) -> bool:

@@ -10,7 +10,7 @@ transitions, and may end in any phase. The *cause* says why, such as a repair or
 Most causes hold the node's lock from `begin` to `end`. One that takes no lock, such as a split that gives a child its
 first store, calls only `swap`. A build that is running then moves to cleaning, so that it can no longer swap.
 
-Beside that, the replica may *await* a snapshot. Other replacements go on, as a download can take long or fail.
+Beside that, the replica may *fetch* a peer's file. Other replacements go on, as a download can take long or fail.
 """
 
 from enum import Enum, auto
@@ -35,23 +35,13 @@ class StoreState(NamedTuple):
     phase: StorePhase = StorePhase.IDLE
     cause: Cause | None = None
     """The cause of the replacement that holds the lock; None while idle."""
-    awaited: Cause | None = None
-    """POSTPONED while the replica awaits the restore of its own snapshot, and PEER while it fetches a peer's."""
+    is_fetching: bool = False
+    """Whether a peer's file is being fetched or asked for."""
 
     @property
     def is_idle(self) -> bool:
         """Whether no replacement is running or awaited."""
-        return self.phase is StorePhase.IDLE and self.awaited is None
-
-    @property
-    def is_postponed(self) -> bool:
-        """Whether the replica's own snapshot has yet to be restored after a start."""
-        return self.awaited is Cause.POSTPONED
-
-    @property
-    def is_fetching(self) -> bool:
-        """Whether a peer's snapshot is being fetched or asked for. A local one could then get the same file names."""
-        return self.awaited is Cause.PEER
+        return self.phase is StorePhase.IDLE and not self.is_fetching
 
     def may_swap(self, cause: Cause) -> bool:
         """Return whether no other replacement has come first."""
@@ -59,23 +49,17 @@ class StoreState(NamedTuple):
             return self.phase is not StorePhase.RECORDED
         return self.cause is cause and self.phase is not StorePhase.CLEANING
 
-    def wait_for(self, cause: Cause) -> StoreState:
-        """Await the replica's own snapshot, or a peer's."""
-        assert self.awaited is None, self
-        assert cause in _AWAITABLE, cause
-        return self._replace(awaited=cause)
-
-    def stop_waiting(self, cause: Cause) -> StoreState:
-        """End the wait for a snapshot, with or without success."""
-        assert self.awaited is cause, self
-        assert self.cause is not cause, self
-        return self._replace(awaited=None)
+    def fetching(self, *, is_fetching: bool) -> StoreState:
+        """Begin to fetch a peer's file, or end that with or without success."""
+        assert self.is_fetching != is_fetching, self
+        assert self.cause is not Cause.PEER, self
+        return self._replace(is_fetching=is_fetching)
 
     def begin(self, cause: Cause) -> StoreState:
         """Begin to build a store, with the node's lock."""
         assert self.phase is StorePhase.IDLE, self
         assert RULES[cause].locks, cause
-        assert self.awaited is cause or cause not in _AWAITABLE, self
+        assert self.is_fetching or cause is not Cause.PEER, self
         return self._replace(phase=StorePhase.BUILDING, cause=cause)
 
     def record(self) -> StoreState:
@@ -84,16 +68,13 @@ class StoreState(NamedTuple):
         return self._replace(phase=StorePhase.RECORDED)
 
     def swap(self, cause: Cause) -> StoreState:
-        """Put the new store in place. Whatever the cause, that makes a postponed restore needless."""
+        """Put the new store in place."""
         assert self.may_swap(cause), self
         assert (self.phase is StorePhase.RECORDED) == (RULES[cause].resumption is Resumption.INSTALL), self
         phase = StorePhase.IDLE if self.phase is StorePhase.IDLE else StorePhase.CLEANING
-        return self._replace(phase=phase, awaited=None if self.is_postponed else self.awaited)
+        return self._replace(phase=phase)
 
     def end(self) -> StoreState:
         """Give the lock back."""
         assert self.phase is not StorePhase.IDLE, self
-        return StoreState(awaited=self.awaited)
-
-
-_AWAITABLE = (Cause.POSTPONED, Cause.PEER)
+        return StoreState(is_fetching=self.is_fetching)

@@ -1,14 +1,14 @@
-"""Takes and revokes the checkpoint of one open LMDB environment.
+"""Takes the checkpoints of one open LMDB environment.
 
 Stores commit without syncing, so a power cut can leave their files inconsistent. A *checkpoint* is a synced state whose
 pages are kept from being overwritten. Its *record* is a small file with that state's LMDB meta page, by which the store
-can return to it. `upkeep/checkpointing.py` calls `begin`, and `storage/custody.py` calls `revoke`.
+can return to it. `upkeep/checkpointing.py` calls `begin`.
 
 A checkpoint is taken in this order: begin a read transaction, the *pin*, which keeps LMDB from reusing the pages of
 this state and of all later ones; sync the file; durably record the state's meta page; end the previous pin.
 
-A checkpoint is *relied on* if the log may be trimmed behind it. It then only advances, and nothing here gives it up.
-The first one of a new generation ends with the renames that make it the replica's own (`storage/generations.py`).
+The log is trimmed behind the checkpoint, so it only advances. The first one of a new generation ends with the renames
+that make it the replica's own (`storage/generations.py`).
 """
 
 import errno
@@ -23,9 +23,7 @@ from trizone.cluster.lmdb.meta import PageFault, decode_meta, read_meta
 from trizone.cluster.runtime.disk import Disk, File
 from trizone.storagenode.core.store_errors import StoreBroken, StoreFull, is_out_of_space
 from trizone.storagenode.storage.checkpoints.record import (
-    CheckpointKind,
     describe,
-    kind_of,
     read_record,
     remove_record,
     write_record,
@@ -61,10 +59,8 @@ class Checkpoints:
         self.recorded = 0
         """The id of the transaction whose record is durable, or 0."""
         self.taken = 0
-        self.is_relied_on = False
-        """Whether it must never be revoked. Only `Custody` changes that."""
         self.base_position = 0
-        """The log position of the relied-on checkpoint to which a start would return, or 0.
+        """The log position of the checkpoint to which a start would return, or 0.
 
         That is the former generation's until this one is chosen.
         """
@@ -100,22 +96,17 @@ class Checkpoints:
 
     @property
     def is_pinning(self) -> bool:
-        """Whether writes keep old pages from being reused, or must wait for a revocation."""
+        """Whether writes keep old pages from being reused, or must wait for a repair."""
         return self._pin is not None or self._next is not None or self._has_lost_pin
 
     @property
     def is_unsaved(self) -> bool:
-        """Whether another checkpoint would save more, or let the log rely on it."""
-        return not self.is_current or self.lacks_base
-
-    @property
-    def lacks_base(self) -> bool:
-        """Whether the log is to rely on a checkpoint of this generation, and cannot yet."""
-        return self.is_relied_on and not (self.base_position and self.is_settled)
+        """Whether another checkpoint would save more, or settle a new generation."""
+        return not (self.is_current and self.is_settled)
 
     @property
     def pins_old_state(self) -> bool:
-        """Whether a revocation would free pages, and is needed before the map can grow."""
+        """Whether another checkpoint would free pages, and is needed before the map can grow."""
         return self.is_pinning and not self.is_current
 
     @property
@@ -130,45 +121,41 @@ class Checkpoints:
 
     @contextmanager
     def suspended(self) -> Iterator[None]:
-        """Have the node begin no other checkpoint during the block. One would undo a revocation, or cancel a sync."""
+        """Have the node begin no other checkpoint during the block. One would cancel a running sync."""
         self._suspensions += 1
         try:
             yield
         finally:
             self._suspensions -= 1
 
-    def resume(self, *, is_relied_on: bool = False) -> None:
-        """Protect or replace the record of an earlier process, whose pin is gone. Call it before the first write.
-
-        The checkpoint is relied on if the record or the caller says so.
-        """
+    def resume(self) -> None:
+        """Protect or replace the record of an earlier process, whose pin is gone. Call it before the first write."""
         with _errors():
-            if (found := read_record(self._disk, self._folder.path)) is None and not is_relied_on:
+            if not (found := read_record(self._disk, self._folder.path)):
+                return
+            if not self.newest:  # the record's file was deleted, and this one is new
+                remove_record(self._disk, self._folder.path)
                 return
         self._pin = self._begin_pin()
-        if not self.newest:  # the record's file was deleted, and this one is new
-            self.revoke()
-            return
-        self.is_relied_on = is_relied_on or kind_of(found) is CheckpointKind.RELIED_ON
-        if found != (record := self._describe(self._pin)):  # it is not of the newest state, and no other can be pinned
-            self._take_now()
+        if found != self._describe(self._pin):  # it is not of the newest state, and no other can be pinned
+            self.begin()()
             return
         with _errors():
-            # That process may have been killed before it synced the record, and None only syncs it. A store that is
-            # relied on also outlives a failed sync, after which only a new write reaches the disk.
-            write_record(self._disk, self._folder.path, record if self.is_relied_on else None)
+            # That process may have been killed before it synced the record, or its sync may have failed. After that,
+            # only a new write reaches the disk.
+            write_record(self._disk, self._folder.path, found)
         self.recorded = self._pin.id()
 
     def opened_at(self, position: int) -> None:
         """Note the log position of the state that `resume` has found."""
-        self.base_position = position if self.is_relied_on else 0
+        self.base_position = position if self.recorded else 0
 
     def succeed(self, settle: Callable[[Applied], None], former: Checkpoints | None = None) -> None:
-        """Rely on a new generation's next checkpoint, which counts only once `settle` has returned for it.
+        """Ask for a new generation's next checkpoint, which counts only once `settle` has returned for it.
 
         Until then the base is that of the `former` generation, unless this one has been chosen already.
         """
-        self.is_relied_on, self.is_wanted, self.is_settled, self._settle = True, True, False, settle
+        self.is_wanted, self.is_settled, self._settle = True, False, settle
         if former is not None and not self.recorded:
             self.base_position = former.base_position
 
@@ -180,9 +167,6 @@ class Checkpoints:
         with self._lock:
             self._cancel_next()
             self.is_wanted, self._applied = False, applied
-            if not self.is_relied_on:
-                self.base_position = 0
-            position = applied.position if self.is_relied_on else 0
             self.pinned_bytes()  # updates the count, so that pages freed earlier are not charged to the new pin
             self._next = pin = self._begin_pin()
             try:
@@ -190,7 +174,7 @@ class Checkpoints:
             except BaseException:
                 self._cancel_next()
                 raise
-            return partial(self._finish, pin, record, max(position, self.base_position))
+            return partial(self._finish, pin, record, max(applied.position, self.base_position))
 
     def _finish(self, pin: PinnedState, record: bytes, base_position: int) -> None:
         """Sync the file, write the record and make `pin` the current one, unless the checkpoint was cancelled."""
@@ -199,7 +183,7 @@ class Checkpoints:
         self._sync_file()
         self.sync_names()
         with self._lock:
-            if self._next is not pin:  # revoked, closed or overtaken meanwhile
+            if self._next is not pin:  # closed or overtaken meanwhile
                 return
             self._next, self.recorded = None, 0
             # If the write fails, the disk may hold either record. The older pin protects both, so then it stays and the
@@ -257,26 +241,13 @@ class Checkpoints:
                     self._disk.sync_directory(self._folder.path.rpartition("/")[0])
                 self._names_are_durable = True
 
-    def revoke(self) -> None:
-        """Give up the checkpoint, so that its pages can be reused. For any thread. After an error they stay pinned."""
-        with self._lock:
-            assert not self.is_relied_on, "the log may be trimmed behind this checkpoint"
-            self.delays_resize = False
-            self._cancel_next()
-            if self._pin is not None or self._has_lost_pin:
-                self.recorded = self.base_position = 0
-                with self._remembering_failure():
-                    remove_record(self._disk, self._folder.path)
-                self._has_lost_pin = False
-                self._release()
-
     def require_pin(self, pinned_ids: Callable[[], set[int]]) -> None:
         """Raise StoreBroken if a write could reuse the checkpoint's pages.
 
         `pinned_ids` returns the transactions that LMDB knows to be read. It keeps them in its lock file, which may be
         damaged.
         """
-        if self.is_relied_on and self._lock.acquire(blocking=False):  # else the pins are changing
+        if self.is_pinning and self._lock.acquire(blocking=False):  # else the pins are changing
             try:
                 pins = {pin.id() for pin in (self._pin, self._next) if pin is not None}
                 self._has_lost_pin |= not pins <= pinned_ids()
@@ -294,7 +265,7 @@ class Checkpoints:
         with self._lock:
             self.delays_resize = False
             if self._pin is not None and not self.is_current:
-                self._take_now()
+                self.begin(self._applied)()
             self._cancel_next()
             if self._pin is None:
                 yield
@@ -329,17 +300,9 @@ class Checkpoints:
             self._cancel_next()
             self._release()
 
-    def _take_now(self) -> None:
-        try:
-            self.begin(self._applied)()
-        except StoreFull:
-            if self.is_relied_on:
-                raise
-            self.revoke()
-
     def _describe(self, pin: PinnedState) -> bytes:
         with _errors(), closing(self._folder.open_data(self._disk.open)) as data:
-            return describe(data, read_meta(data, self._page_bytes, pin.id()), is_relied_on=self.is_relied_on)
+            return describe(data, read_meta(data, self._page_bytes, pin.id()))
 
     def _cancel_next(self) -> None:
         pin, self._next = self._next, None

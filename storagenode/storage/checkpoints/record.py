@@ -5,8 +5,7 @@
 A store commits without syncing. This *record* saves the LMDB meta page of a synced state, whose pages `keeping.py`
 protects from reuse. After a power cut, writing that meta page back returns the store to that state.
 
-It fits in one sector and is overwritten in place. The size and the roots show whether it belongs to the LMDB file. The
-version is 2 if the log may be trimmed behind the checkpoint, and 1 otherwise.
+It fits in one sector and is overwritten in place. The size and the roots show whether it belongs to the LMDB file.
 """
 
 import struct
@@ -22,7 +21,7 @@ from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.storage import layout
 
 RECORD_FILE: Final = "checkpoint"
-_OPTIONAL, _RELIED_ON = 1, 2
+_FORMER_VERSION, _VERSION = 1, 2
 _HEADER: Final = struct.Struct("<BQI")
 
 
@@ -30,10 +29,9 @@ class CheckpointKind(Enum):
     """What a closed store's record says."""
 
     NONE = auto()
-    OPTIONAL = auto()
-    """The checkpoint only shortens a recovery. A snapshot or the whole log could rebuild the store."""
-    RELIED_ON = auto()
-    """The checkpoint may be the only state from which the log goes on."""
+    FORMER = auto()
+    """Release 0.7.0 or older wrote it, and may have trimmed the log beyond it (`trizone/migration/old_stores.py`)."""
+    INTACT = auto()
     DAMAGED = auto()
 
 
@@ -42,17 +40,16 @@ def kind_of(record: bytes | None) -> CheckpointKind:
     if not record:
         return CheckpointKind.NONE
     with suppress(StoreBroken, KeyError, IndexError):
-        return {_OPTIONAL: CheckpointKind.OPTIONAL, _RELIED_ON: CheckpointKind.RELIED_ON}[layout.unchecked(record)[0]]
+        return {_FORMER_VERSION: CheckpointKind.FORMER, _VERSION: CheckpointKind.INTACT}[layout.unchecked(record)[0]]
     return CheckpointKind.DAMAGED
 
 
-def describe(data: File, meta_page: bytes, *, is_relied_on: bool = False) -> bytes:
+def describe(data: File, meta_page: bytes) -> bytes:
     """Return the record of the state with this meta page. `data` is the LMDB file."""
     meta = decode_meta(meta_page)
     # The file may end before the state's last page, if that is free.
     size = min(data.size(), meta.pages * meta.page_bytes)
-    version = _RELIED_ON if is_relied_on else _OPTIONAL
-    return layout.checked(_HEADER.pack(version, size, crc32(read_roots(data, meta))) + meta_page)
+    return layout.checked(_HEADER.pack(_VERSION, size, crc32(read_roots(data, meta))) + meta_page)
 
 
 def read_record(disk: Disk, folder: str) -> bytes | None:
@@ -60,14 +57,13 @@ def read_record(disk: Disk, folder: str) -> bytes | None:
     return read_file(disk, f"{folder}/{RECORD_FILE}")
 
 
-def write_record(disk: Disk, folder: str, record: bytes | None) -> None:
-    """Write and sync this record, or with None only sync the existing one. After an error the disk may have either."""
+def write_record(disk: Disk, folder: str, record: bytes) -> None:
+    """Write and sync this record. After an error the disk may have it, or the one before."""
     with closing(disk.open(f"{folder}/{RECORD_FILE}", create=True)) as file:
         is_new = not file.size()
-        if record is not None:
-            file.write_at(0, record)
-            if file.size() > len(record):
-                file.truncate(len(record))
+        file.write_at(0, record)
+        if file.size() > len(record):
+            file.truncate(len(record))
         file.sync()
     if is_new:
         disk.sync_directory(folder)
@@ -102,7 +98,7 @@ def roll_back(disk: Disk, folder: str) -> bool:
         except StoreBroken, PageFault:
             return False
         version, size, roots = _HEADER.unpack_from(content)
-        if version not in (_OPTIONAL, _RELIED_ON) or data.size() < size or crc32(read_roots(data, meta)) != roots:
+        if version not in (_FORMER_VERSION, _VERSION) or data.size() < size or crc32(read_roots(data, meta)) != roots:
             return False
         write_metas(data, meta_page)
     return True

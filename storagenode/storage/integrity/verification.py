@@ -57,7 +57,7 @@ def require_intact(walk: RowWalk, store: Store) -> None:
     found = walk.found
     require_balanced(found.balance)
     damaged = f"{found.damaged_rows} rows are damaged ({found.damaged[0]})" if found.damaged else ""
-    if found.sum != (store.row_sum() if walk.frozen is None else walk.frozen.row_sum):
+    if found.sum != store.row_sum():
         raise StoreBroken(f"{found.rows} rows are not those that were written" + (damaged and f", and {damaged}"))
     if damaged:
         raise CorruptItem(damaged)

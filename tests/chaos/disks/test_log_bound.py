@@ -66,7 +66,6 @@ async def tuned_cluster(data: Path) -> AsyncIterator[RealCluster]:
         "log_segment_bytes": SEGMENT,
         "log_bytes_max": BOUND,
         "log_keep_seconds": KEEP_S,
-        "snapshot_log_bytes": 4 * SEGMENT,
     }
     cluster = RealCluster(data, "--tuned", json.dumps(tuned))
     cluster.command = [sys.executable, "-m", "tests.chaos.harness.tuned_up"]

@@ -1,4 +1,4 @@
-"""One fault hits all three real nodes, whose large stores have no snapshot. They recover from their own files."""
+"""One fault hits all three real nodes, whose stores are their only copies. They recover from their own files."""
 
 import signal
 from contextlib import asynccontextmanager
@@ -24,10 +24,10 @@ async def only_copies(data):
 
         async def have_only_stores():
             await cluster.put(range(200, 300), str(next(rounds) % 10))
-            left = ("snapshots/*", f"log/{1:016x}.segment", f"log/{2:016x}.segment")
+            left = (f"log/{1:016x}.segment", f"log/{2:016x}.segment")
             return next(rounds) > 20 and not any(any((data / name).glob(each)) for name in NODES for each in left)
 
-        await eventually_async(have_only_stores, "the logs are trimmed without snapshots")
+        await eventually_async(have_only_stores, "the logs are trimmed")
         yield cluster
         await cluster.put(range(300, 310), "z")
         await cluster.in_step()

@@ -29,7 +29,6 @@ SETTINGS = {
     "partitions_per_table": 2,
     "partition_bytes": 256 << 10,
     "log_segment_bytes": 4 << 20,
-    "snapshot_log_bytes": 256 << 10,
     "burst_seconds": 5,
 }
 """Small, so that a light load causes splits, snapshots and throttling."""

@@ -60,7 +60,7 @@ def measured(folder, kept, *arguments):
 def test_every_load_runs_over_delayed_links_once_the_leaders_have_settled(tmp_path, kept):
     found = measured(tmp_path, kept, "--only=loads", "--round-trip-ms=10")
     assert [name for name, each in found.items() if each["items"] and not each["failures"]] == GROUPS["loads"]
-    assert found["small"]["snapshots"] == found["gets"]["snapshots"] == 0
+    assert found["gets"]["checkpoints"] < found["puts"]["checkpoints"]
     assert found["puts"]["p50_ms"] > 10
     assert found["puts"]["written_kb_per_item"] > 3
 

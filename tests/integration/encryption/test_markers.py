@@ -222,7 +222,6 @@ def test_the_same_search_finds_the_markers_without_encryption(tmp_path):
     for kind in (
         "archive/data",
         "archive/imports",
-        f"{EAST}/nodes/snapshots",
         f"{EAST}/logs",
         f"{REGIONS[2]}/nodes/log",
     ):

@@ -10,19 +10,20 @@ from unittest.mock import patch
 
 import pytest
 
-from tests.support.mutants.patches import replaced
+from tests.support.mutants.patches import edited, replaced
 from tests.support.mutants.registry import Mutants
 from tests.support.mutants.suites import MutantTests
 from tests.support.power_cuts import PowerCutDisk
+from tests.support.stored_rows import stored_rows
 from trizone.storagenode.storage import layout, lmdb_environment
-from trizone.storagenode.storage.checkpoints import keeping, record
+from trizone.storagenode.storage.checkpoints import record
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.integrity.verified_reads import rows_from
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.store import Applied, StoreFull, WriteBatch
 
 IDS = (1, 1)
-STEPS = ("take", "revoke", "resize", "compact", "kill")
+STEPS = ("take", "resize", "compact", "kill")
 
 
 class Killed(BaseException):
@@ -82,11 +83,6 @@ class Machine:
         self.finish()
         assert self.store.checkpoints.is_current
 
-    def revoke(self):
-        self.promised = None
-        self.store.checkpoints.is_relied_on = False
-        self.store.checkpoints.revoke()
-
     def resize(self):
         environment = self.store._environment
         environment._resize(environment.map_bytes + (1 << 20))
@@ -94,10 +90,10 @@ class Machine:
     def compact(self):
         """The new generation serves at once, and its first checkpoint chooses it."""
         self.unfinished.clear()
-        with closing(self.store.copy()) as copy, ExitStack() as stack:
+        with ExitStack() as stack:
             generation = self.stores.stage(*IDS)
             stack.callback(generation.discard)
-            generation.decode(copy.read(1 << 30))()
+            generation.append_rows(sorted(stored_rows(self.store).items()))
             generation.open()
             generation.swap(self.store)
         self.take()
@@ -154,7 +150,7 @@ class Machine:
 
     def run(self, steps):
         weights = {self.write: 14, self.take: 3, self.begin: 2, self.finish: 2, self.cut_power: 2, self.interrupt: 3}
-        weights |= dict.fromkeys((self.abort, self.revoke, self.resize, self.compact, self.fill_disk, self.kill), 1)
+        weights |= dict.fromkeys((self.abort, self.resize, self.compact, self.fill_disk, self.kill), 1)
         try:
             for step in self.random.choices(list(weights), list(weights.values()), k=steps):
                 step()
@@ -230,11 +226,6 @@ def _ended_early(begin):
     return begun
 
 
-def _unsynced_removal(disk, folder):
-    with suppress(FileNotFoundError):
-        disk.remove(f"{folder}/checkpoint")
-
-
 class _NoPin:
     def __init__(self, pin):
         self.id = pin.id().__int__
@@ -265,22 +256,15 @@ MUTANTS.add("no new pin after a kill", None, DAMAGED, replaced(Checkpoints, "res
 MUTANTS.add(
     "a resize ends the pin", None, DAMAGED, replaced(Checkpoints, "unpinned", lambda self: nullcontext(self.close()))
 )
-MUTANTS.add("a revocation is not durable", None, DAMAGED, replaced(keeping, "remove_record", _unsynced_removal))
-MUTANTS.add("a record outlives its file", None, DAMAGED, replaced(keeping, "remove_record", lambda *_: None))
 MUTANTS.add("the meta pages stay", None, DAMAGED, replaced(record, "write_metas", lambda *_: None))
 
 
-@MUTANTS.register(None, DAMAGED)
-def the_record_of_a_killed_process_counts_as_durable():
-    resume, write = Checkpoints.resume, keeping.write_record
-    unsynced = replaced(keeping, "write_record", lambda *given: given[2] and write(*given)).checked()
-
-    def resume_without_sync(self, **named):
-        with unsynced:
-            resume(self, **named)
-
-    with replaced(Checkpoints, "resume", resume_without_sync):
-        yield
+MUTANTS.add(
+    "the record of a killed process counts as durable",
+    None,
+    DAMAGED,
+    edited(Checkpoints, "resume", "write_record(self._disk, self._folder.path, found)", "pass"),
+)
 
 
 class TestMutants(MutantTests):

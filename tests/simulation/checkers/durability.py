@@ -1,7 +1,7 @@
 """Checks after each operation on a node's disks that they alone could rebuild all its replicas after a power cut.
 
 A replica needs a *base*: a durable state after which its durable log has every entry. That is the empty state, a
-snapshot, or a checkpoint whose record says that it is relied on. A split's child may also use its parent's base while
+checkpoint of version 2, or the snapshot of an older release. A split's child may also use its parent's base while
 that has the child's rows. A checkpoint counts only in the generation that a start would use, wherever a cut leaves
 the folders that were renamed.
 
@@ -95,6 +95,11 @@ class Durability:
             self._read_checkpoints(replica)
             found.add("checkpoint")
         return found
+
+    @property
+    def has_whole_logs(self) -> bool:
+        """Whether no replica needs any store."""
+        return all(each.continues(0) for each in self._replicas.values())
 
     def check_pages(self) -> None:
         """Check what LMDB has written behind the disk's back. Call it at the end of a process."""
@@ -276,7 +281,7 @@ class Durability:
             positions = replica.log.positions
             self._report(
                 f"a power cut would lose partition {replica.partition}: its log goes from {positions.first} to "
-                f"{positions.last}, no snapshot reaches that, and {error}"
+                f"{positions.last}, and {error}"
             )
 
     def _catalog(self) -> Topology:

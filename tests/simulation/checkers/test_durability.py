@@ -2,27 +2,25 @@
 
 import pytest
 
-from tests.simulation.harness.snapshot_cluster import SMALL_STORES, run
+from tests.simulation.harness.compactions import compact, has_one_generation
+from tests.simulation.harness.snapshot_cluster import run
+from tests.simulation.harness.stores import note_damage
 from tests.support.unforeseen import expecting_errors
 from tests.support.waiting import until
+from trizone.storagenode.storage.checkpoints.record import read_record, remove_record, write_record
 
 pytestmark = pytest.mark.extended
-
-
-def snapshot_file(member, hosted, suffix):
-    prefix = f"data/snapshots/{hosted.partition_id:016x}-"
-    return max(path for path in member.disk.files() if path.startswith(prefix) and path.endswith(suffix))
 
 
 def test_damage_excuses_one_replica_until_it_has_a_base_again():
     async def story(world):
         def is_missed(hosted):
-            """Take the replica's snapshot away for an instant."""
-            path, failures = snapshot_file(member, hosted, ".manifest"), world.cluster.failures
+            """Take the record of the replica's checkpoint away for an instant."""
+            folder, failures = hosted.store.folder.path, world.cluster.failures
             failures.clear()
-            member.disk.rename(path, "data/hidden")
-            member.disk.rename("data/hidden", path)
-            member.disk.sync_directory("data/snapshots")
+            record = read_record(member.store_disk, folder)
+            remove_record(member.store_disk, folder)
+            write_record(member.store_disk, folder, record)
             return any(f"would lose partition {hosted.partition_id}:" in each for each in failures)
 
         await world.start()
@@ -33,14 +31,14 @@ def test_damage_excuses_one_replica_until_it_has_a_base_again():
             await world.rest()
         assert (is_missed(damaged), is_missed(intact)) == (True, True)
 
-        member.disk.flip_bit(flipped := snapshot_file(member, damaged, ".data"), 100)
+        note_damage(damaged.store)
         assert (is_missed(damaged), is_missed(intact)) == (False, True)
 
         await world.write(10)
         await world.settle()
-        member.process.start(member.node.snapshots.copier.take(damaged))
-        assert await until(lambda: not member.disk.exists(flipped), 5.0)
+        assert await compact(member, damaged)
+        assert await until(lambda: has_one_generation(member), 5.0)
         assert is_missed(damaged)
 
     with expecting_errors():
-        run(1, story, partitions=2, **SMALL_STORES)
+        run(1, story, partitions=2)

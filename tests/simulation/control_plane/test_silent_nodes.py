@@ -18,7 +18,7 @@ from tests.support.mutants.suites import MutantTests
 from tests.support.waiting import until
 from trizone.autoadmin.plans.situation import Situation
 from trizone.storagenode.catch_up import waiting_for
-from trizone.storagenode.snapshots import trimmer
+from trizone.storagenode.trimming import trimmer
 
 WITHIN_S = 15.0
 

@@ -21,12 +21,12 @@ from trizone.cluster.catalog.topology import MembershipChange
 from trizone.cluster.clients.admin import AdminClient
 from trizone.cluster.wire import admin_pb2
 from trizone.cluster.wire.replication_pb2 import SnapshotReply
-from trizone.storagenode.snapshots import keeper
-from trizone.storagenode.snapshots.leases import LEASE_S
 from trizone.storagenode.transfer import download
 from trizone.storagenode.transfer.download import Download
 from trizone.storagenode.transfer.installer import Installer
 from trizone.storagenode.transfer.sender import Sender
+from trizone.storagenode.trimming import trimming
+from trizone.storagenode.trimming.leases import LEASE_S
 
 PARTITIONS = 6
 NEW = "node-a3"
@@ -188,7 +188,7 @@ def test_a_slow_copy_keeps_its_turn_and_shows_its_progress():
         assert 0 < seen[0].copied_bytes < seen[-1].copied_bytes < seen[-1].total_bytes
         assert seen[-1].bytes_per_second == pytest.approx(20_000, rel=1)
 
-    with patch.object(keeper, "SNAPSHOT_START_BYTES", 0):  # so small a store would be rebuilt from the log
+    with patch.object(trimming, "SNAPSHOT_START_BYTES", 0):  # so small a store would be rebuilt from the log
         run(story)
 
 
@@ -270,7 +270,7 @@ def test_a_copy_whose_node_dies_goes_to_another_node_before_that_one_is_lost():
         await node.crash()
         assert await until(lambda: site.cluster.nodes[-1].hosted_of(TABLE), 2 * STALLED_AFTER_S, 1)
 
-    with patch.object(keeper, "SNAPSHOT_START_BYTES", 0):
+    with patch.object(trimming, "SNAPSHOT_START_BYTES", 0):
         run(story)
 
 
@@ -287,7 +287,7 @@ def test_a_copy_whose_node_restarts_again_and_again_goes_to_another_node():
             node.start()
         assert not lacking(site)
 
-    with patch.object(keeper, "SNAPSHOT_START_BYTES", 0):
+    with patch.object(trimming, "SNAPSHOT_START_BYTES", 0):
         run(story)
 
 

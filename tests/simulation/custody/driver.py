@@ -1,4 +1,4 @@
-"""Tells a story about large stores, and cuts the power of all three nodes at one of its steps.
+"""Tells a story about stores, and cuts the power of all three nodes at one of its steps.
 
 A *step* is an operation that changes a node's disk. Each node stops at its own step of that number, so one run meets
 the same place on all of them. Afterwards each must come back from its own disk, with all acknowledged items.
@@ -9,14 +9,14 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import ExitStack, nullcontext
 from copy import deepcopy
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, Final
 from unittest.mock import patch
 
 from tests.simulation.checkers.replicas import describe
 from tests.simulation.harness.cluster import NodeMember
-from tests.simulation.harness.snapshot_cluster import TABLE, SnapshotCluster, run
+from tests.simulation.harness.snapshot_cluster import SMALL_STORES, TABLE, SnapshotCluster, run
 from tests.simulation.swarm.thresholds import lowered
 from tests.support.unforeseen import expecting_errors
 from tests.support.unlifted import unlifted
@@ -45,11 +45,17 @@ class Story:
     settings: Mapping[str, Any] = field(default_factory=dict)
     constants: Mapping[str, float] = field(default_factory=dict)
     is_unlifted: bool = False
-    """Whether the catalog is below the floor at first, so that the logs are trimmed behind snapshots."""
+    """Whether the catalog is below the floor at first, so that the logs are whole."""
+    is_new: bool = False
+    """Whether the table is still empty, and its stores have no checkpoints."""
     errors: tuple[str, ...] = ()
     """Texts of the errors that the event plants."""
     withholds_copies: bool = False
     """A child asks its leader until its parent has replayed the seal. This shows that it can do without an answer."""
+
+    def with_small_stores(self) -> Story:
+        """Return the same story at the default threshold, which none of its stores reaches."""
+        return replace(self, settings={**self.settings, **SMALL_STORES})
 
 
 class Scene:
@@ -131,13 +137,14 @@ class Scene:
         member.durability.after_step = partial(self._step, member, member.durability)
 
     async def prepare(self, story: Story) -> None:
-        """Fill a table until all logs are trimmed."""
+        """Fill a table until all logs are trimmed, unless the story begins earlier."""
         if story.is_unlifted:
             self.below_floor.enter_context(unlifted())
         await self.world.start()
-        await self.world.write(KEYS, keys=KEYS)
-        await self.trim()
-        if not story.is_unlifted:
+        if not story.is_new:
+            await self.world.write(KEYS, keys=KEYS)
+        if not (story.is_new or story.is_unlifted):
+            await self.trim()
             await self.wait_for_all(self.has_one_copy)
 
     async def trim(self) -> None:
@@ -192,7 +199,7 @@ class Scene:
             await asyncio.sleep(WRITE_PAUSE_S)
 
     def _note_fetches(self, member: NodeMember) -> None:
-        if member.node is not None and hasattr(member.node, "snapshots"):
+        if member.node is not None and hasattr(member.node, "trimming"):
             self._fetched[member.name] += member.node.transfers.installer.installed
 
     def _step(self, member: NodeMember, durability: object) -> None:

@@ -1,8 +1,8 @@
-"""One story for each place that revokes a checkpoint, or discards, swaps or deletes a store."""
+"""One story for each place that could give up a checkpoint, or discards, swaps or deletes a store."""
 
 import asyncio
 import errno
-from contextlib import closing
+from contextlib import ExitStack, closing
 from copy import deepcopy
 from functools import partial
 from pathlib import Path
@@ -17,20 +17,27 @@ from tests.simulation.harness.snapshot_cluster import TABLE
 from tests.simulation.harness.stores import first_item_keys, note_damage
 from tests.simulation.unforeseen.planted import always, planted
 from tests.support.damage.pages import put_back
+from tests.support.old_snapshots import as_former_record, keep_snapshot, snapshot_of
 from tests.support.simulated.machine import true_time
 from trizone.cluster.catalog.recoveries import AHEAD
+from trizone.cluster.catalog.topology import PartitionState
 from trizone.cluster.settings import DEFAULT_LARGE_STORE_BYTES
 from trizone.storagenode.core.identity import accept_loss
-from trizone.storagenode.core.store_errors import StoreFull
+from trizone.storagenode.core.store_errors import StoreBroken, StoreFull
+from trizone.storagenode.replicas import last_copies
 from trizone.storagenode.replicas.health import Damage
+from trizone.storagenode.splits.release import Release
 from trizone.storagenode.state.applying import WriteBatchBuilder
 from trizone.storagenode.storage import stop_files
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
+from trizone.storagenode.storage.checkpoints.record import read_record, remove_record, write_record
 from trizone.storagenode.storage.lmdb_environment import Environment
+from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.upkeep.unsafe_recovery import StoppedNode
 
 READER_TABLE = 128
 """Where the readers begin in LMDB's lock file."""
+TRIMMED = "the logs were trimmed before the lift"
 
 
 def _folder(scene: Scene, member) -> Path:
@@ -58,19 +65,98 @@ async def _advances(scene: Scene) -> None:
     await scene.wait_for_all(lambda each: scene.replica(each).store.checkpoints.taken > taken[each])
 
 
-async def entering_reliance(scene: Scene) -> None:
-    assert all("snapshot" in scene.bases(each)[0] for each in scene.nodes)
+async def the_lift(scene: Scene) -> None:
     scene.below_floor.close()
+    await scene.trim()
     await scene.wait_for_all(scene.has_one_copy)
     await scene.trim()
 
 
 async def before_the_lift(scene: Scene) -> None:
-    await scene.trim()
+    """Releases before 0.7.0 discard a store after a power cut, so going back to one needs the whole log."""
+    await scene.world.write(2 * KEYS, keys=KEYS)
     await scene.on_each(scene.restart)
-    await scene.trim()
-    await asyncio.sleep(2.0)
-    assert all("snapshot" in scene.bases(each)[0] for each in scene.nodes), "snapshots were lost before the lift"
+    await scene.wait_for_all(lambda each: "checkpoint" in scene.bases(each)[0])
+    await scene.world.rest()
+    assert all(each.node.log.current_segment > each.node.log.oldest_segment for each in scene.nodes), TRIMMED
+    assert all("log" in scene.bases(each)[0] for each in scene.nodes), TRIMMED
+
+
+async def _leave_old_files(scene: Scene, member, *, has_record: bool = False) -> Path:
+    """Kill the node, and leave its store as 0.7.0 did: with a snapshot, and a checkpoint of version 1 or none."""
+    hosted, folder = scene.replica(member), str(_folder(scene, member))
+    with hosted.store.checkpoints.suspended():
+        snapshot = snapshot_of(hosted)
+        await _write_ahead(scene, 2)
+        await scene.stop(member)
+    keep_snapshot(member.disk, "data", hosted.replica.replica, *snapshot)
+    if has_record:
+        write_record(member.store_disk, folder, as_former_record(read_record(member.store_disk, folder)))
+    else:
+        remove_record(member.store_disk, folder)
+    return Path(folder)
+
+
+def _has_snapshots(member) -> bool:
+    return any("/snapshots/" in path for path in member.disk.files())
+
+
+async def _upgrades(scene: Scene, start_on_old_files) -> None:
+    await _write_ahead(scene)
+    await scene.on_each(start_on_old_files)
+    await _advances(scene)
+    await scene.wait(lambda: not any(map(_has_snapshots, scene.nodes)))
+
+
+def upgrade(*, has_record: bool, power_lost: bool):
+    async def event(scene: Scene) -> None:
+        async def start(member) -> None:
+            await _leave_old_files(scene, member, has_record=has_record)
+            if power_lost:
+                member.lose_power()
+            await scene.start(member)
+
+        await _upgrades(scene, start)
+
+    return event
+
+
+async def upgrade_with_a_failed_sync(scene: Scene) -> None:
+    """The first sync of each store fails. If that ends the start, the next one hears nothing of it."""
+
+    async def start(member) -> None:
+        path = await _leave_old_files(scene, member) / "data.mdb"
+        failed = _plant_failed_sync(member, path)
+        member.start()
+        await failed.wait()
+        await scene.wait(lambda: member.down or (member.node is not None and member.node.address), step=0.002)
+        if member.down:
+            await scene.start(member)
+
+    await _upgrades(scene, start)
+
+
+async def upgrade_of_damaged_stores(scene: Scene) -> None:
+    """The stores open, and their damage shows only later in the start. The next start restores their snapshots."""
+
+    async def start(member) -> None:
+        folder = await _leave_old_files(scene, member)
+        damaged.append(folder)
+        await scene.start(member)
+        await asyncio.sleep(3.0)
+        assert _has_snapshots(member), "the snapshot of a damaged store is deleted"
+        await scene.stop(member)
+        damaged.remove(folder)
+        await scene.start(member)
+
+    def read_ids(store, *arguments, read=LmdbStore.operation_ids):
+        if store.applied().position and Path(store.folder.path) in damaged:
+            raise StoreBroken("a page is damaged")
+        return read(store, *arguments)
+
+    damaged: list[Path] = []
+    scene.faults.enter_context(patch.object(LmdbStore, "operation_ids", read_ids))
+    await _upgrades(scene, start)
 
 
 async def kill(scene: Scene) -> None:
@@ -99,8 +185,8 @@ async def crash_by_a_signal(scene: Scene) -> None:
     await _advances(scene)
 
 
-async def _fail_sync(scene: Scene, name: str, member) -> None:
-    disk, path, failed = member.store_disk, _folder(scene, member) / name, asyncio.Event()
+def _plant_failed_sync(member, path: Path) -> asyncio.Event:
+    disk, failed = member.store_disk, asyncio.Event()
 
     def before(operation: str, found: Path) -> None:
         if (operation, found) == ("sync", path) and not failed.is_set():
@@ -109,7 +195,13 @@ async def _fail_sync(scene: Scene, name: str, member) -> None:
             raise OSError(errno.EIO, "the disk fails")
 
     disk.before = before
-    await failed.wait()
+    return failed
+
+
+async def _fail_sync(scene: Scene, name: str, member) -> None:
+    hosted = scene.replica(member)
+    folder = member.folder / "partitions" / f"{hosted.partition_id:016x}-{hosted.replica.replica:016x}"
+    await _plant_failed_sync(member, folder / name).wait()
 
 
 def failed_sync(name: str, *, is_killed: bool = False):
@@ -128,6 +220,23 @@ def failed_sync(name: str, *, is_killed: bool = False):
         await _advances(scene)
 
     return event
+
+
+async def failed_first_sync(scene: Scene) -> None:
+    """The next process finds stores without a checkpoint, whose files have lost pages that their cache still has."""
+
+    async def fail_and_die(member) -> None:
+        await _fail_sync(scene, "data.mdb", member)
+        await scene.restart(member)
+
+    failing = asyncio.ensure_future(scene.on_each(fail_and_die))
+    scene.faults.callback(failing.cancel)
+    await _write_ahead(scene, KEYS)
+    scene.writes = False
+    await failing
+    await scene.world.settle()
+    await scene.world.write(3 * KEYS, keys=1, at_once=1)  # most of the first pages stay in use
+    await scene.wait_for_all(scene.has_one_copy)
 
 
 def zeroed_lock_file(start: int):
@@ -223,16 +332,6 @@ def growing_map(*, is_full: bool):
     return event
 
 
-async def _delete_most(scene: Scene) -> None:
-    scene.writes = False
-    await asyncio.sleep(0.1)
-    keys = list(scene.world.acknowledged)[2:]
-    for key in keys:
-        del scene.world.acknowledged[key]
-    deletes = [{"DeleteRequest": {"Key": {"id": {"S": key}}}} for key in keys]
-    await scene.world.client.call("BatchWriteItem", {"RequestItems": {TABLE: deletes}})
-
-
 async def _goes_on_in_new_generations(scene: Scene) -> None:
     """Wait until the former generations are gone, and the logs no longer lead from them to the new ones."""
     scene.writes = True
@@ -305,28 +404,13 @@ async def kill_before_the_choice(scene: Scene) -> None:
     await _goes_on_in_new_generations(scene)
 
 
-async def _has_snapshots(scene: Scene) -> None:
-    def is_small(member) -> bool:
-        stores = [each.store for each in member.hosted_of(TABLE)]
-        is_optional = stores and not any(each.is_large or each.checkpoints.is_relied_on for each in stores)
-        return bool(is_optional) and all("snapshot" in each for each in scene.bases(member))
-
-    await scene.wait_for_all(is_small)
-
-
-async def small_by_deletes(scene: Scene) -> None:
-    await _delete_most(scene)
-    await scene.world.settle()
-    await scene.wait_for_all(lambda each: scene.replica(each).store.applied().items == 2)
-    await scene.wait_for_all(lambda each: scene.replica(each).store.checkpoints.is_current)
-    await scene.on_each(scene.restart)  # an open store stays large
-    await _has_snapshots(scene)
-
-
-async def small_by_threshold(scene: Scene) -> None:
-    await scene.on_each(partial(scene.restart, large_store_bytes=DEFAULT_LARGE_STORE_BYTES))
-    await _has_snapshots(scene)
+async def other_threshold(scene: Scene) -> None:
+    """Large stores become small, and small ones large."""
+    was_large = scene.replica(scene.nodes[0]).store.is_large
+    await scene.on_each(partial(scene.restart, large_store_bytes=DEFAULT_LARGE_STORE_BYTES if was_large else 1))
+    await scene.wait_for_all(lambda each: scene.replica(each).store.is_large != was_large)
     await scene.trim()
+    await _advances(scene)
 
 
 async def _split(scene: Scene) -> None:
@@ -352,10 +436,21 @@ async def split_with_late_children(scene: Scene) -> None:
     await split(scene)
 
 
-async def small_by_split(scene: Scene) -> None:
-    await _split(scene)
-    await scene.on_each(scene.restart)  # the children are large while their parent fills them
-    await _has_snapshots(scene)
+async def kill_of_a_dropped_parent(scene: Scene) -> None:
+    """The parent has its drop order, the children have no checkpoints, and its own is from before its seal."""
+    parents = [scene.replica(each) for each in scene.nodes]
+    late = scene.faults.enter_context(ExitStack())
+    late.enter_context(patch.object(Checkpoints, "may_begin", False))
+    late.enter_context(patch.object(Release, "is_complete", return_value=True))  # a former member is not asked
+    await order_split(scene.cluster, "split", parents[0].table_id, parent := parents[0].partition_id, b"")
+    await scene.wait_for_all(lambda each: each.node.topology.partition(parent).state is PartitionState.DROPPED, 60.0)
+    await asyncio.sleep(1.0)  # the nodes save that catalog
+    scene.faults.enter_context(patch.object(last_copies, "ASK_INTERVAL_S", 0.02))  # its drop outruns its election
+    await scene.on_each(scene.restart)
+    late.close()
+    await scene.wait_for_all(lambda each: not each.node.hosted(parent), 60.0)
+    await scene.trim()
+    await scene.wait_for_all(scene.has_one_copy)
 
 
 async def encryption(scene: Scene) -> None:
@@ -377,7 +472,7 @@ async def peers_copy(scene: Scene) -> None:
     """Both followers are told that they differ from their leader, which has no other copy either."""
 
     def await_copy(member) -> None:
-        """A cut may have kept the end of the repair from the disk, so the replica distrusts its new snapshot too."""
+        """A cut may have kept the end of the repair from the disk, so the replica distrusts its new store too."""
         if member in followers:
             member.store_disk.lost(member.folder / "partitions")
 
@@ -389,17 +484,44 @@ async def peers_copy(scene: Scene) -> None:
     await scene.wait_for_all(scene.has_one_copy, 120.0)
 
 
+async def _damage_a_row(scene: Scene, members: list) -> None:
+    """Give these nodes a checkpoint with a damaged row, and let them find it."""
+    scene.writes = False
+    await scene.world.settle()
+    for store in (scene.replica(each).store for each in members):
+        key = first_item_keys(store, 1)[0]
+        note_damage(store)
+        store._on_disk().write(lambda writing, key=key: writing.put(key, writing.get(key)[::-1]), lambda: None)
+    await scene.wait(lambda: all(scene.replica(each).store.checkpoints.is_current for each in members))
+    for member in members:
+        hosted = scene.replica(member)
+        member.process.call(hosted.events.damaged, hosted, Damage.ROW, "a bit flipped")
+
+
+async def real_damage_with_whole_logs(scene: Scene) -> None:
+    """No node has an intact store, and each builds a new one from its log."""
+
+    def find_damage(member) -> None:
+        """A cut may come before the node has noted the damage, which a read or the scrub would find later."""
+        member.store_disk.wipe()
+
+    scene.writes = False
+    await scene.wait_for_all(lambda each: "checkpoint" in scene.bases(each)[0])
+    scene.before_start = find_damage
+    await _damage_a_row(scene, scene.nodes)
+    await scene.wait_for_all(partial(_is_repaired, scene))
+    scene.before_start, scene.writes = lambda _: None, True
+    scene.below_floor.close()
+    await scene.trim()
+    await _advances(scene)
+
+
 async def real_damage(scene: Scene) -> None:
     """A follower's checkpoint has a damaged row. Its file stays until a peer's copy is durable."""
     scene.may_fetch = {member := _followers(scene)[0]}
-    hosted, file = scene.replica(member), _folder(scene, member) / "data.mdb"
-    key, inode, checkpoints = first_item_keys(hosted.store, 1)[0], file.stat().st_ino, hosted.store.checkpoints
-    scene.writes = False
-    await scene.world.settle()
-    note_damage(hosted.store)
-    hosted.store._on_disk().write(lambda writing: writing.put(key, writing.get(key)[::-1]), lambda: None)
-    await scene.wait(lambda: checkpoints.is_current)
-    member.process.call(hosted.events.damaged, hosted, Damage.ROW, "a bit flipped")
+    file = _folder(scene, member) / "data.mdb"
+    inode = file.stat().st_ino
+    await _damage_a_row(scene, [member])
     await scene.wait(lambda: not file.exists() or file.stat().st_ino != inode, step=0.0005)
     assert "checkpoint" in scene.bases(member)[0], "the damaged store went before its replacement was durable"
     await scene.wait_for_all(scene.has_one_copy, 120.0)
@@ -472,20 +594,27 @@ async def forced_recovery(scene: Scene) -> None:
 
 _SMALL_MAP = {"FIRST_MAP_BYTES": 32 << 10}
 _DEFLATED = {"compress_large_stores": True}
-STORIES = {
-    "entering reliance": Story(entering_reliance, is_unlifted=True),
+LARGE_STORIES = {
+    "the lift": Story(the_lift, is_unlifted=True),
     "before the lift": Story(before_the_lift, is_unlifted=True),
+    "upgrade of torn stores": Story(upgrade(has_record=False, power_lost=True)),
+    "upgrade after a kill": Story(upgrade(has_record=False, power_lost=False)),
+    "upgrade of optional checkpoints": Story(upgrade(has_record=True, power_lost=True)),
+    "upgrade of damaged stores": Story(upgrade_of_damaged_stores),
+    "upgrade with a failed sync": Story(upgrade_with_a_failed_sync),
     "kill": Story(kill),
     "crash loop": Story(crash_loop),
     "crash by a signal": Story(crash_by_a_signal),
     "failed sync": Story(failed_sync("data.mdb")),
     "failed sync of the record": Story(failed_sync("checkpoint")),
     "failed sync and kill": Story(failed_sync("data.mdb", is_killed=True)),
+    "failed first sync and kill": Story(failed_first_sync, is_new=True),
     "zeroed lock file": Story(zeroed_lock_file(0)),
     "zeroed table of readers": Story(zeroed_lock_file(READER_TABLE)),
     "halt": Story(halt, errors=("PlantedError",)),
     "suspected damage": Story(suspected_damage),
     "real damage": Story(real_damage),
+    "real damage with whole logs": Story(real_damage_with_whole_logs, is_unlifted=True),
     "slow disk": Story(slow_disk, constants={"SLOW_DISK_BYTES": 64 << 10}),
     "full disk": Story(full_disk),
     "growing map": Story(growing_map(is_full=False), constants=_SMALL_MAP),
@@ -498,12 +627,12 @@ STORIES = {
     "full disk between the renames": Story(failed_choice("rename", "partitions.next/*", errno.ENOSPC)),
     "split": Story(split, _DEFLATED, withholds_copies=True),
     "late children": Story(split_with_late_children, _DEFLATED, withholds_copies=True),
+    "kill of a dropped parent": Story(kill_of_a_dropped_parent, withholds_copies=True),
     "encryption": Story(encryption, _DEFLATED),
-    "small by deletes": Story(small_by_deletes, {"large_store_bytes": 45 << 10}),
-    "small by a split": Story(small_by_split, {"large_store_bytes": 100 << 10}, withholds_copies=True),
-    "small by the threshold": Story(small_by_threshold),
+    "other threshold": Story(other_threshold),
     "peer's copy": Story(peers_copy),
     "accepted loss": Story(accepted_loss(is_log_older=False)),
     "accepted loss of the log's end": Story(accepted_loss(is_log_older=True)),
     "forced recovery": Story(forced_recovery),
 }
+STORIES = LARGE_STORIES | {f"{name}, small": story.with_small_stores() for name, story in LARGE_STORIES.items()}

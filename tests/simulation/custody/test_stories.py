@@ -1,4 +1,4 @@
-"""No event costs a large store its only copy, wherever the power fails."""
+"""No event costs a store its only copy, wherever the power fails."""
 
 import pytest
 
@@ -21,15 +21,15 @@ MILDER = (
     "kill before the choice",
     "late children",
     "failed sync of a new generation",
-    "small by deletes",
-    "small by the threshold",
+    "upgrade after a kill",
+    "other threshold",
     "accepted loss",
 )
 """The stories that have a harsher relative, which CI runs each time."""
-HARSHER = [name for name in STORIES if name not in MILDER]
+HARSHER = [name for name in STORIES if name.removesuffix(", small") not in MILDER]
 
 
-@pytest.mark.parametrize("name", tiered(["crash loop"], extended=HARSHER, rotating=MILDER))
+@pytest.mark.parametrize("name", tiered(["crash loop, small"], extended=HARSHER, rotating=STORIES))
 def test_a_power_cut_during_or_after_the_event_loses_nothing(name):
     steps = tell(STORIES[name])
     for sample in range(1, SAMPLES + 1):

@@ -110,7 +110,7 @@ async def disabled_over_restarts(made):
         await asyncio.sleep(0.2)
     assert not cluster.server_errors
     assert all(member.node.log.oldest_segment > 1 for member in cluster.nodes)
-    await restart(cluster.nodes, power_lost=True)  # now only snapshots have them
+    await restart(cluster.nodes, power_lost=True)  # now only checkpoints have them
     await asyncio.sleep(5.0)
     cluster.keys.disabled.clear()
     await made.settle()
@@ -217,7 +217,7 @@ async def prepared_transaction(made):
 
 
 async def encrypted_in_place(made):
-    """An idle table whose last snapshot is plain, and whose key is disabled half-way."""
+    """An idle table whose checkpoint is plain, and whose key is disabled half-way."""
     cluster = made.cluster
     await made.start()
     await made.write(PAST_THE_LOG // 2)

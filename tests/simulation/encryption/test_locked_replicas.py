@@ -19,16 +19,17 @@ from tests.simulation.encryption.stories import (
     tell,
 )
 from tests.simulation.harness.cluster import CLUSTER_ID
+from tests.simulation.harness.replicas import checkpointed
 from tests.simulation.harness.snapshot_cluster import SMALL, run
 from tests.simulation.splits.steps import active, filled, finished, order
 from tests.support.waiting import until
 from trizone.cluster.wire import admin_pb2
 from trizone.storagenode.control import replica_reports
-from trizone.storagenode.snapshots.leases import URGENT_LEASE_S
 from trizone.storagenode.splits.children import Children
 from trizone.storagenode.splits.release import Release
 from trizone.storagenode.splits.sealing import Sealing
 from trizone.storagenode.storage import layout
+from trizone.storagenode.trimming.leases import URGENT_LEASE_S
 
 pytestmark = pytest.mark.extended
 
@@ -166,7 +167,7 @@ def test_the_deferred_entries_of_all_partitions_share_one_bound(disk):
     run(1, story, partitions=4, expected_errors=("short of space",))
 
 
-def test_a_lost_deferred_entry_that_a_snapshot_lacks_too_is_repaired_from_a_peer():
+def test_a_lost_deferred_entry_that_the_checkpoint_lacks_too_is_repaired_from_a_peer():
     async def story(made):
         keyless = await keyless_follower(made)
         await made.write(20, at_once=1)
@@ -174,10 +175,11 @@ def test_a_lost_deferred_entry_that_a_snapshot_lacks_too_is_repaired_from_a_peer
         hosted = keyless.node.hosted(active(made)[0].id)
         lost, _ = deferred_rows(hosted)[5]
         hosted.store._on_disk().write(lambda writing: writing.delete(lost), list)
-        keyless.process.call(keyless.node.snapshots.keeper.want, hosted)
+        await made.write(40)  # fills a segment
         await made.rest()
         assert keyless.node.log.snapshot_position(hosted.partition_id) > layout.position_of(lost)
         made.cluster.keys.cut_off.clear()
+        assert await until(lambda: keyless.node.transfers.installer.installed, 30)
         await made.settle()
         made.check()
 
@@ -236,6 +238,7 @@ def test_a_replica_that_loses_its_keys_notices_a_hidden_row(kind):
         hosted.store._on_disk().write(lambda writing: writing.delete(key) or writing.put(key, b"?"), list)
         take_keys(made, name, hosted)
         if kind == layout.ITEM:
+            await checkpointed(hosted)
             await restart([made.node(name)], power_lost=False)
         await asyncio.sleep(3.0)
         made.cluster.keys.cut_off.clear()

@@ -105,21 +105,6 @@ async def witness_forgets(storm: Storm) -> None:
     links -= missed
 
 
-async def flipped_bit_in_a_snapshot(storm: Storm) -> None:
-    """A bit of a snapshot turns over while nobody looks; then its node needs it."""
-    node = unlucky_node(storm)
-    if node is None:
-        return
-    names = [name for name in node.disk.files() if "/snapshots/" in name]
-    if not names:
-        return
-    path = storm.random.choice(names)
-    if size := node.disk.size_of(path):
-        node.disk.flip_bit(path, storm.random.randrange(size), storm.random.randrange(8))
-    if storm.random.random() < 0.6:
-        await node.crash(power_lost=True)
-
-
 async def flipped_bit_in_a_row(storm: Storm) -> None:
     """A bit of an item's row turns over, in the store of a replica that goes on running."""
     node = unlucky_node(storm)
@@ -176,6 +161,5 @@ KINDS: Final[dict[str, Callable[[Storm], Coroutine[Any, Any, None]]]] = {
     "failed sync, then power loss": failed_sync_then_power_loss,
     "stop, then power loss": stop_then_power_loss,
     "witness forgets what it could not sync": witness_forgets,
-    "flipped bit in a snapshot": flipped_bit_in_a_snapshot,
     "flipped bit in a row": flipped_bit_in_a_row,
 }

@@ -48,7 +48,7 @@ async def slow_log(seconds: float, _cluster: SimulatedCluster, node: NodeMember)
 
 @asynccontextmanager
 async def slow_disk(seconds: float, _cluster: SimulatedCluster, node: NodeMember) -> AsyncIterator[None]:
-    """So does the work on stores and snapshots."""
+    """So does the work on stores."""
     with node.log_slowness.of(seconds), node.store_slowness.of(seconds):
         yield
 

@@ -49,7 +49,6 @@ DEFAULT_WEIGHTS: Final[Mapping[str, float]] = {
     "failed sync, then power loss": 1,
     "stop, then power loss": 1,
     "witness forgets what it could not sync": 1,
-    "flipped bit in a snapshot": 1,
     "flipped bit in a row": 1,
     "wiped disk": 0.7,
     "flipped bit in the log": 0.7,

@@ -200,7 +200,6 @@ class NodeMember(Member):
             executor=self.executors[1],
             ring=self._cluster.keys.ring(self.name, self.clock),
             checkpoints=OFTEN,
-            restored_at_start_bytes=1 << 30 if self.name == "node-a" else 0,
             lazy_partitions=self._cluster.is_lazy,
             cpu_seconds=lambda: process.cpu_s,
             on_error=partial(_fail_run, process),
@@ -333,7 +332,7 @@ class NodeMember(Member):
             self._cluster.totals["damage found"] += scrub.damaged_rows + scrub.wrong_sums + scrub.differences
         if node is not None and hasattr(node, "registry"):
             self._cluster.totals["elections"] += node.elections_won
-            self._cluster.totals["snapshots"] += node.snapshots.copier.taken
+            self._cluster.totals["checkpoints"] += node.upkeep.checkpointing.taken
             self._cluster.totals["snapshots installed"] += node.transfers.installer.installed
         if node is not None and hasattr(node, "assembly") and node.assembly.encrypting.rewritten:
             self._cluster.totals["stores encrypted"] += node.assembly.encrypting.rewritten
@@ -516,7 +515,7 @@ class SimulatedCluster:
         self.agreed = AgreedLog()
         self.keys = SimulatedKeys(self.random("keys"))
         self.totals: Counter[str] = Counter()
-        """What the nodes did in all their lives: elections won, snapshots taken and installed."""
+        """What the nodes did in all their lives: elections won, checkpoints taken and snapshots installed."""
         self.is_lazy = False
         """Whether services that start now have lazy partitions."""
         self.restored: set[str] = set()

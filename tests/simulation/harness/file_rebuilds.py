@@ -10,9 +10,9 @@ from tests.simulation.harness.replicas import follower, installed, leader, repli
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from tests.support.waiting import until
 from trizone.cluster.wire.replication_pb2 import SnapshotReply, SnapshotRequest
-from trizone.storagenode.snapshots.leases import LEASE_S
-from trizone.storagenode.snapshots.walking import require_whole
+from trizone.storagenode.replicas.walking import require_whole
 from trizone.storagenode.transfer.sender import Sender
+from trizone.storagenode.trimming.leases import LEASE_S
 
 ITEMS = 700
 LARGE = {"large_store_bytes": 256 << 10, "snapshot_bytes_per_second": 1 << 20, "scrub_interval": 1e6}
@@ -82,7 +82,7 @@ class FileRebuild:
     def lease_holders(self):
         """The names of the nodes that keep their log for a peer."""
         running = [each for each in self.world.cluster.nodes if each.up]
-        return {each.name for each in running if each.node.snapshots.trimmer.leases._leases}
+        return {each.name for each in running if each.node.trimming.trimmer.leases._leases}
 
     async def begin(self, pieces=0):
         """Start the follower, and wait until so many pieces are sent."""

@@ -3,6 +3,7 @@
 import asyncio
 
 from tests.simulation.harness.snapshot_cluster import SnapshotCluster
+from tests.simulation.harness.stores import damage_row, first_item_keys
 from tests.support.waiting import until
 from trizone.storagenode.replicas.hosted import HostedReplica
 
@@ -17,14 +18,6 @@ def numbers(made: SnapshotCluster, name: str) -> tuple[int, int, int, int]:
         node.upkeep.scrub.differences,
         node.upkeep.repairs.repaired,
     )
-
-
-def damage_snapshots(made: SnapshotCluster, name: str) -> None:
-    node = made.node(name)
-    for file in node.disk.list("data/snapshots"):
-        if file.endswith(".data"):
-            path = f"data/snapshots/{file}"
-            node.disk.flip_bit(path, min(1000, node.disk.size_of(path) - 1))
 
 
 MANY = 400
@@ -53,9 +46,15 @@ def replica(made: SnapshotCluster, name: str) -> HostedReplica:
     return made.hosted(name)[0]
 
 
-def newest(made, name):
-    hosted = replica(made, name)
-    return made.node(name).node.snapshots.copier._folder.newest(hosted.partition_id, hosted.replica.replica)
+async def damage_checkpoint(hosted: HostedReplica) -> None:
+    """Hide a row of the store, and wait until its checkpoint lacks it too."""
+    damage_row(hosted.store, first_item_keys(hosted.store, 1)[0], None)
+    await checkpointed(hosted)
+
+
+async def checkpointed(hosted: HostedReplica) -> None:
+    """Wait until the replica's checkpoint has all that its store has."""
+    assert await until(lambda: hosted.store.checkpoints and hosted.store.checkpoints.is_current, 15.0)
 
 
 async def replace_disk(made, name):

@@ -13,10 +13,9 @@ SCRUB_SECONDS: Final = 2.0
 TRIMMING: Final[Mapping[str, Any]] = {
     "log_segment_bytes": 192 << 10,
     "log_bytes_max": 960 << 10,
-    "snapshot_log_bytes": 8 << 10,
     "snapshot_bytes_per_second": 4 << 20,
 }
-"""Settings under which snapshots are taken, logs trimmed and followers rebuilt within seconds."""
+"""Settings under which logs are trimmed and followers rebuilt within seconds."""
 
 
 REPLACE_SECONDS: Final = 300.0

@@ -1,4 +1,4 @@
-"""A simulated cluster whose logs and snapshots are so small that everything about them happens within seconds."""
+"""A simulated cluster whose logs are so small that they are trimmed, and replicas rebuilt, within seconds."""
 
 import asyncio
 from collections.abc import Callable, Coroutine
@@ -16,21 +16,20 @@ from tests.support.simulated.virtual_loop import run_virtual
 from tests.support.waiting import until
 from trizone.cluster.settings import DEFAULT_LARGE_STORE_BYTES
 from trizone.storagenode.replicas.hosted import HostedReplica
-from trizone.storagenode.snapshots.keeper import CHECK_INTERVAL_S, IDLE_CHECKS, REST_S
 from trizone.storagenode.storage.store import SCHEMA
-from trizone.storagenode.upkeep.compactor import COMPACT_INTERVAL_S
+from trizone.storagenode.trimming.trimming import CHECK_INTERVAL_S, IDLE_CHECKS
+from trizone.storagenode.upkeep.compactor import COMPACT_INTERVAL_S, REST_S
 
 TABLE = "items"
 SMALL = {
     "log_segment_bytes": 64 << 10,
     "log_bytes_max": 2 << 20,
     "log_keep_seconds": 0.5,
-    "snapshot_log_bytes": 64 << 10,
     "snapshot_bytes_per_second": 4 << 20,
 }
 SMALL_STORES = {"large_store_bytes": DEFAULT_LARGE_STORE_BYTES}
-"""For stories about snapshots. Large stores keep none, and send their files instead."""
 ROOMY = {"log_bytes_max": 64 << 20}
+WHOLE_LOGS = {**ROOMY, "log_keep_seconds": 3600.0}
 AT_REST_S = REST_S + COMPACT_INTERVAL_S + 16
 PADDING = 2000
 SETTLE_SECONDS = 20.0
@@ -46,7 +45,7 @@ class SnapshotCluster:
         zones: tuple[int, ...] = (1, 1, 1),
         **settings: Any,
     ) -> None:
-        # Stories about sizes and snapshots take an odd seed, whose stores stay small and do not deflate their padding.
+        # Stories about sizes take an odd seed, whose stores stay small and do not deflate their padding.
         sizes = {} if has_large_stores(seed) else {**SMALL_STORES, "compress_large_stores": False}
         settings = {**SMALL, **sizes, **settings}
         shape = Shape(zones, partitions, settings=settings)

@@ -16,7 +16,7 @@ from trizone.storagenode.storage.checkpoints.schedule import Schedule
 from trizone.storagenode.storage.integrity.verified_reads import rows_from
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 
-OFTEN = Schedule(idle_s=0.6, age_max_s=2.0, pause_s=0.4, budget_bytes_min=128 << 10)
+OFTEN = Schedule(idle_s=0.6, age_max_s=2.0, budget_bytes_min=128 << 10)
 """Small stores and short runs meet every rule."""
 
 

@@ -1,20 +1,23 @@
-"""One mutant for each place that could cost a large store its only copy. Each names the story that must find it."""
+"""One mutant for each place that could cost a store its only copy. Each names the story that must find it."""
 
 from typing import Final
 
 from tests.simulation.custody.driver import tell
-from tests.simulation.custody.stories import STORIES
+from tests.simulation.custody.stories import STORIES, TRIMMED
 from tests.support.mutants.patches import edited, replaced, wrapped
 from tests.support.mutants.registry import Mutants
+from trizone.migration.old_stores import _Conversion
 from trizone.storagenode.replicas import full_stores
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.replicas.last_copies import LastCopies
 from trizone.storagenode.replicas.replacing.replacer import Replacer
-from trizone.storagenode.snapshots.bases import CheckpointBases
 from trizone.storagenode.splits.release import Release
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
+from trizone.storagenode.storage.checkpoints.record import remove_record
 from trizone.storagenode.storage.custody import Custody
 from trizone.storagenode.storage.generations import Generations
 from trizone.storagenode.storage.lmdb_generation import LmdbGeneration
+from trizone.storagenode.trimming.releasing import LogReleases
 from trizone.storagenode.upkeep.checkpointing import Checkpointing
 from trizone.storagenode.upkeep.reopening import Reopening
 from trizone.storagenode.upkeep.unsafe_recovery import StoppedNode
@@ -29,12 +32,20 @@ def _told(_seed: int, story: str) -> None:
 
 
 MUTANTS = Mutants(_told, controlled=True)
-add = MUTANTS.add
+
+
+def add(name: str, story: str, found_by: str, *patches) -> None:
+    """Register a mutant for large stores, and again for small ones."""
+    MUTANTS.add(name, story, found_by, *patches)
+    MUTANTS.add(f"{name}, small", f"{story}, small", found_by, *patches)
 
 
 def _revoke(checkpoints: Checkpoints) -> None:
-    checkpoints.is_relied_on = False
-    checkpoints.revoke()
+    """Give the checkpoint up, to free its pages."""
+    checkpoints._cancel_next()
+    remove_record(checkpoints._disk, checkpoints._folder.path)
+    checkpoints.recorded = 0
+    checkpoints._release()
 
 
 async def _revoke_for_room(_hosted, checkpoints, executor) -> None:
@@ -55,33 +66,52 @@ def _revoking_first(function):
     return revoking
 
 
-_NO_OTHER_BASE_NEEDED = replaced(Custody, "_has_other_base", lambda *_: True)
-
 add(
     "the log is released beyond the checkpoint",
-    "entering reliance",
+    "the lift",
     LOST,
-    edited(Custody, "release_log", "= checkpoints.base_position", "= held.replica.applied"),
+    edited(Custody, "release_log", "= base_position(held.store)", "= held.replica.applied"),
     replaced(Custody, "trimmable", lambda self, held: self._log.snapshot_position(held.partition_id)),
-    replaced(CheckpointBases, "_advance", lambda self, hosted, *_: self._custody.release_log(hosted)),
+    replaced(LogReleases, "_advance", lambda self, hosted, _: self._parts.custody.release_log(hosted)),
 )
 add(
-    "the snapshot goes before the checkpoint is durable",
-    "entering reliance",
-    LOST,
-    edited(Custody, "snapshot_removal", "newest.position <= checkpoints.base_position", "True"),
-)
-add(
-    "snapshots are deleted before the lift",
+    "logs are trimmed before the lift",
     "before the lift",
-    "were lost before the lift",
-    replaced("trizone.storagenode.snapshots.bases", "is_lifted", lambda _: True),
+    TRIMMED,
+    replaced("trizone.storagenode.trimming.releasing", "is_lifted", lambda _: True),
+)
+_NOT_CONVERTED = replaced(_Conversion, "convert", lambda *_: None)
+add("a torn store is not restored from its old snapshot", "upgrade of torn stores", LOST, _NOT_CONVERTED)
+add(
+    "an old store is trusted after its sync has failed",
+    "upgrade with a failed sync",
+    "could not be made durable|LogBroken|StoreBroken",
+    edited(_Conversion, "_judge", "isinstance(error.__cause__, OSError)", "False"),
 )
 add(
-    "a start forgets that the log relies on the checkpoint",
+    "the snapshots go although a store is damaged",
+    "upgrade of damaged stores",
+    "the snapshot of a damaged store is deleted",
+    edited(LogReleases, "prepare", "if is_needed or not", "if not"),
+)
+add(
+    "an optional checkpoint keeps its old record",
+    "upgrade of optional checkpoints",
+    f"{LOST} .* is optional",
+    edited(Checkpoints, "resume", "self.begin()()", "self.recorded = self._pin.id()"),
+)
+add(
+    "a start after a kill discards the stores",
     "kill",
-    LOST,
-    edited(Checkpoints, "resume", "kind_of(found) is CheckpointKind.RELIED_ON", "False"),
+    NO_CHECKPOINT,
+    replaced(Custody, "is_kept", lambda *_: False),
+    replaced(Custody, "is_trusted", lambda *_: False),
+)
+add(
+    "a store without a checkpoint is trusted after a kill",
+    "failed first sync and kill",
+    WRONG_PAGES,
+    replaced(Custody, "is_trusted", lambda _self, _ids, stop: stop.trusted),
 )
 add(
     "a crash loop discards the stores",
@@ -161,11 +191,15 @@ add(
     "a parent does not wait for its children's bases",
     "late children",
     LOST,
-    edited(Release, "secure", "for child in children:", "return True\n    for child in children:"),
+    replaced(Release, "are_secure", lambda *_: True),
+    edited(Release, "secure", "await self.await_checkpoints(children)", "pass"),
 )
-_NO_SNAPSHOT_YET = replaced(Custody, "has_current_snapshot", lambda *_: True)
-for _story in ("small by deletes", "small by the threshold"):
-    add(f"a store that is {_story} takes no snapshot", _story, NO_CHECKPOINT, _NO_OTHER_BASE_NEEDED, _NO_SNAPSHOT_YET)
+add(
+    "a parent that has returned to before its seal is dropped",
+    "kill of a dropped parent",
+    NO_CHECKPOINT,
+    edited(LastCopies, "_backs_children", "return not hosted.health.serves and any(has_no_base)", "return False"),
+)
 add(
     "the old store goes before the log records a peer's copy",
     "peer's copy",
@@ -174,14 +208,14 @@ add(
         Replacer,
         "_build_and_swap",
         "await self._choose(",
-        "(old := hosted.store.checkpoints).is_relied_on = False; old.revoke(); await self._choose(",
+        "(old := hosted.store.checkpoints)._disk.remove(old._folder.path + '/checkpoint'); await self._choose(",
     ),
 )
 add(
     "an accepted loss sets the only copy aside",
     "accepted loss",
     NO_CHECKPOINT,
-    edited(StoppedNode, "set_aside_newer_states", "ids not in kept and ", ""),
+    edited(StoppedNode, "set_aside_newer_states", "    ends = self._ends()", "    ends, kept = {}, []"),
 )
 add(
     "a log that ends before the checkpoint is left so",

@@ -20,10 +20,10 @@ from trizone.storagenode.replicas.node_keys import NodeKeys
 from trizone.storagenode.replicas.proposals import Proposals
 from trizone.storagenode.replicas.states import FORBIDDEN_BY, ReplicaState, StorePurpose
 from trizone.storagenode.serving.dispatch import Dispatcher
-from trizone.storagenode.snapshots import trimmer
 from trizone.storagenode.state.commands.indexes import encode_read
 from trizone.storagenode.storage import encrypted_rows, layout, lmdb_store
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
+from trizone.storagenode.trimming import trimmer
 from trizone.storagenode.upkeep import scrub
 from trizone.storagenode.upkeep.locking import Locking
 

@@ -1,7 +1,6 @@
 """More broken rules for the simulation to find: those of logs, snapshots, stops and schemas, and of global indexes."""
 
 from collections.abc import Iterator
-from dataclasses import replace
 from typing import Any, Final
 
 from tests.simulation.harness.shape import TRIMMING, Shape
@@ -15,7 +14,6 @@ from tests.simulation.mutants.replication import (
     LOST_ENTRY,
     SPLITS,
     UNEQUAL_REPLICAS,
-    WRONG_ANSWER,
     mutant,
 )
 from tests.simulation.scenarios.storm import Features
@@ -25,9 +23,7 @@ from trizone.replication.messages import Entry
 from trizone.storagenode.log import records
 from trizone.storagenode.log.frame_files import FrameFiles
 from trizone.storagenode.replicas.apply_queue import ApplyQueue
-from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.registry import Replicas
-from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.in_flight import InFlight
 from trizone.storagenode.state.index_rows import IndexRows
@@ -35,7 +31,7 @@ from trizone.storagenode.storage.checkpoints import record
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.lmdb_generation import LmdbGeneration
 from trizone.storagenode.storage.lmdb_store import LmdbStore
-from trizone.storagenode.storage.snapshot_manifest import Manifest
+from trizone.storagenode.storage.write_batch import EMPTY
 
 _DAMAGED_STORE: Final = f"DB: |nothing had damaged them|is still damaged|{UNEQUAL_REPLICAS}"
 _WRONG_INDEX: Final = r"applied index rows twice|^index \S+ .* at "
@@ -96,23 +92,18 @@ def operation_ids_left_out_of_a_snapshot() -> Iterator[None]:
 
 
 @mutant(
-    # The snapshot may also claim uncommitted entries, which the log then refuses to replace.
-    f"{UNEQUAL_REPLICAS}|{WRONG_ANSWER}|ValueError..a snapshot covers partition",
+    "a power cut would lose partition",
     {**CRASHES, "power loss everywhere": 4.0, "isolate": 2.0},
     shape=TRIMS,
     clients=10,
 )
-def snapshot_without_its_position() -> Iterator[None]:
-    """A snapshot is said to reach to where the log is when it is done, not to where its copy was taken."""
+def checkpoint_without_its_position() -> Iterator[None]:
+    """A checkpoint is said to reach further in the log than the state that it has pinned."""
 
-    def make(write: Any) -> Any:
-        async def written(self: SnapshotCopier, hosted: HostedReplica, *more: Any) -> Manifest:
-            manifest: Manifest = await write(self, hosted, *more)
-            return replace(manifest, position=hosted.replica.last_position, epoch=hosted.replica.epoch)
+    def make(begin: Any) -> Any:
+        return lambda self, applied=EMPTY: begin(self, applied._replace(position=applied.position + 20))
 
-        return written
-
-    with wrapped(SnapshotCopier, "_write_snapshot", make):
+    with wrapped(Checkpoints, "begin", make):
         yield
 
 

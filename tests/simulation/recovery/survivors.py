@@ -1,8 +1,7 @@
 """Brings two real nodes into a given state, with the third dead for good, and judges what they then do.
 
-X has taken snapshots and trimmed its log, and its disk is damaged. Y keeps its whole log and has no snapshot of its
-own accord. With large stores, X's checkpoint takes the part of its snapshot. `can_serve` decides from what their
-disks hold, and uses none of the product's rules.
+X has trimmed its log behind a checkpoint, and its disk is damaged. Y keeps its whole log. `can_serve` decides from what
+their disks hold, and uses none of the product's rules.
 """
 
 import asyncio
@@ -13,7 +12,6 @@ from msgspec.structs import replace
 
 from tests.simulation.checkers.replicas import describe
 from tests.simulation.harness.noticed import logged_errors
-from tests.simulation.harness.replicas import damage_snapshots
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from tests.simulation.harness.stores import first_item_keys
 from tests.simulation.splits.steps import active, split
@@ -27,22 +25,22 @@ KEYS = 12
 
 
 class Survivors(NamedTuple):
-    """One state. The defaults are those in which only X can win an election, and only Y can supply a snapshot."""
+    """One state. The defaults are those in which only X can win an election, and only Y can supply a state."""
 
     kind: str = "plain"
     """Or "child" of a split, "X locked", "Y locked", or "log replica", which Y then is."""
     store: str = "lost"
     """X's. Or "intact", "flipped", "flipped, known", or "known, lost": found damaged, and then lost."""
-    snapshot: str = "flipped"
-    """X's. Or "intact"."""
+    checkpoint: str = "flipped"
+    """X's, which is lost with its store. Or "intact"."""
     logs: str = "X longer"
     """Or "equal", "Y longer", "Y far behind", "Y diverged", or "Y diverged early": before X's log begins."""
     y_store: str = "lost"
     """Or "intact", or "running" if Y never stops."""
     damaged_log: str = ""
-    """With "X" or "Y", an entry that both have, and that X's snapshot lacks, fails its checksum there."""
+    """With "X" or "Y", an entry that both have, and that X's checkpoint lacks, fails its checksum there."""
     size: str = "small"
-    """Or "large". X then has no snapshot, and one that is "flipped" stands for damage in its checkpoint."""
+    """Or "large"."""
 
     def __str__(self):
         return "/".join(self).replace(" ", "_")
@@ -111,12 +109,10 @@ class Scene:
         members.sort(key=lambda each: (not self.hosted(each).serving, self.hosted(each).replica.log_only))
         self.third, self.x, self.y = members
         await self.cluster.auto_admin.crash()  # or it would replace the third node
-        for member in members:  # the scene decides who leads, and who takes a snapshot
+        for member in members:  # the scene decides who leads, and who releases its log
             member.node.parts.hand_overs.preferred = lambda _: 0
-            member.node.snapshots.keeper._next_due = lambda: None
-            member.node.snapshots.keeper._paying = list
-            member.node.snapshots.copier.bases._advance = lambda *_: False
-        self.y._settings = replace(self.y._settings, snapshot_log_bytes=1 << 30, log_bytes_max=1 << 32)
+            member.node.trimming.releases._advance = lambda *_: False
+        self.y._settings = replace(self.y._settings, log_bytes_max=1 << 32)
 
     def _has_log_replica(self):
         leaders = [each for each in map(self.hosted, self.cluster.nodes) if each and each.serving]
@@ -134,8 +130,8 @@ class Scene:
         await self._fill_segments()
         for hosted in self.x.hosted_all():
             await self._cover(hosted)
-        self.x.node.snapshots.trimmer.fullness = lambda: 1.0  # it keeps no entries for others
-        self.x.process.call(self.x.node.snapshots.trimmer.trim)
+        self.x.node.trimming.trimmer.fullness = lambda: 1.0  # it keeps no entries for others
+        self.x.process.call(self.x.node.trimming.trimmer.trim)
         assert await until(lambda: self.hosted(self.x).replica.first_position > shared + 3, step=0.05), describe(
             self.cluster
         )
@@ -151,17 +147,17 @@ class Scene:
 
     async def _cover(self, hosted):
         """Give X a base of its present state, and no later one."""
-        x, copier = self.x, self.x.node.snapshots.copier
-        if self.state.size == "small":
-            assert await x.process.start(copier.take(hosted))
-            return
+        x = self.x
         x.process.call(hosted.applying.flush)
-        assert await until(lambda: copier.bases.suits(hosted), step=0.05)
-        await x.process.start(copier.bases.secure(hosted))
-        hosted.store.checkpoints._suspensions += 1
-        x.process.call(copier._custody.release_log, hosted)
+        if not hosted.store.applied().position:
+            return
+        hosted.store.persist()
+        checkpoints = hosted.store.checkpoints
+        checkpoints.is_wanted = True
+        assert await until(lambda: checkpoints.may_begin and not checkpoints.is_unsaved, step=0.05)
+        checkpoints._suspensions += 1
+        x.process.call(x.node.parts.custody.release_log, hosted)
         await x.process.start(x.node.flusher.flushed())
-        copier._folder.remove_all(hosted.partition_id, hosted.replica.replica)  # a child may have taken one
 
     async def _fill_segments(self):
         last = self.x.node.log.current_segment + 2
@@ -199,11 +195,10 @@ class Scene:
         state, x, y = self.state, self.x, self.y
         leading = self.hosted(self.third).replica
         self.committed = {at: leading.epoch_at(at) for at in range(leading.first_position, leading.commit + 1)}
-        is_large = state.size == "large"
-        has_base = state.snapshot == "intact" and not (is_large and "lost" in state.store)
+        has_base = state.checkpoint == "intact" and "lost" not in state.store
         disks = [
-            self._holdings(x, has_store=state.store == "intact", has_snapshot=has_base),
-            self._holdings(y, has_store=state.y_store != "lost", has_snapshot=True),
+            self._holdings(x, has_store=state.store == "intact", has_checkpoint=has_base),
+            self._holdings(y, has_store=state.y_store != "lost"),
         ]
         if state.damaged_log:
             side = "XY".index(state.damaged_log)
@@ -212,14 +207,12 @@ class Scene:
         self.is_recoverable = can_serve(disks, self.committed)
         self._isolate(x)
         await self.third.crash(power_lost=True)  # calls to it time out
-        del y.node.snapshots.keeper._next_due, y.node.snapshots.copier.bases._advance
+        del y.node.trimming.releases._advance
         if state.y_store != "running":
             await self._stop(y, loses_store=state.y_store == "lost")
-        if state.snapshot == "flipped" and not is_large:
-            damage_snapshots(self.world, x.name)
         if state.store not in ("intact", "lost"):
             flip_row(self.hosted(x))
-        if state.snapshot == "flipped" and is_large and not self.hosted(x).replica.log_only:
+        if state.checkpoint == "flipped" and not self.hosted(x).replica.log_only:
             store = self.hosted(x).store
             store.checkpoints.begin(store.applied())()
         if "known" in state.store:
@@ -233,14 +226,13 @@ class Scene:
             if member.down:
                 member.start()
 
-    def _holdings(self, member, *, has_store, has_snapshot):
+    def _holdings(self, member, *, has_store, has_checkpoint=False):
         hosted = self.hosted(member)
         replica = hosted.replica
         disk = Holdings({0}, {at: replica.epoch_at(at) for at in range(replica.first_position, replica.durable + 1)})
         if has_store and not replica.log_only:
             disk.states.add(hosted.store.applied().position)
-        is_covered = member is self.x or member.node.snapshots.copier._folder.newest(self.partition, replica.replica)
-        if has_snapshot and is_covered and not replica.log_only:
+        if has_checkpoint and not replica.log_only:
             disk.states.add(member.node.log.snapshot_position(self.partition))
         return disk
 

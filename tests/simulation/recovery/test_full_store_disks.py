@@ -9,8 +9,8 @@ from unittest.mock import patch
 import pytest
 
 from tests.simulation.harness.compactions import compact, has_one_generation
-from tests.simulation.harness.replicas import follower
-from tests.simulation.harness.snapshot_cluster import TABLE, run
+from tests.simulation.harness.replicas import damage_checkpoint, follower
+from tests.simulation.harness.snapshot_cluster import TABLE, WHOLE_LOGS, run
 from tests.simulation.swarm.thresholds import lowered
 from tests.support.tiers import tiered
 from tests.support.waiting import until
@@ -20,7 +20,7 @@ OPERATIONS = ("open", "make_directory", "rename", "remove", "sync_directory")
 
 
 class FullOnce(ExitStack):
-    """Fails the call that follows `skipped` others, among those on stores and snapshots."""
+    """Fails the call that follows `skipped` others, among those on stores."""
 
     def __init__(self, member, skipped):
         super().__init__()
@@ -32,7 +32,7 @@ class FullOnce(ExitStack):
     def _failing(self, operation):
         def call(path, *arguments, **options):
             is_read = operation.__name__ == "open" and not options
-            if ("/partitions" in path or "/snapshots" in path) and not is_read:
+            if "/partitions" in path and not is_read:
                 self.left -= 1
                 if self.left == -1:
                     raise OSError(errno.ENOSPC, "No space left on device", path)
@@ -52,6 +52,8 @@ def test_every_step_survives_a_full_disk(cause):
             await world.write(1, keys=3)
             await world.settle()
             assert await until(lambda: hosted.store.checkpoints and hosted.store.checkpoints.is_current, 30, 0.1)
+            if cause == "repair":
+                await damage_checkpoint(hosted)
             with FullOnce(member, skipped) as full:
                 if cause == "compaction":
                     await compact(member, hosted)
@@ -74,7 +76,7 @@ def test_every_step_survives_a_full_disk(cause):
 
     # A replica that applies minutes of its log in one write remembers their operation ids for longer than its peers.
     with lowered({"GENERATION_MS": 3_600_000}):
-        run(5, story, snapshot_log_bytes=64 << 20)
+        run(5, story, **WHOLE_LOGS)
 
 
 @pytest.mark.parametrize("then", tiered(extended=["space"], slow=["a drop"]))
@@ -93,7 +95,7 @@ def test_a_peers_copy_that_cannot_be_renamed_is_fetched_again(then):
             assert node.tasks.error is None
             if then == "a drop":
                 await world.client.call("DeleteTable", {"TableName": TABLE})
-                assert await until(lambda: not node.snapshots.copier.bulk.locked(), 10, 0.1)
+                assert await until(lambda: not node.parts.replacer.lock.locked(), 10, 0.1)
                 assert node.tasks.error is None
                 return
         assert await until(lambda: not hosted.health.is_damaged, 60, 0.1)

@@ -6,7 +6,9 @@ from itertools import product
 import pytest
 
 from tests.simulation.harness.compactions import compact
+from tests.simulation.harness.replicas import checkpointed
 from tests.simulation.harness.snapshot_cluster import TABLE, run
+from tests.simulation.harness.stores import damage_row, first_item_keys
 from tests.simulation.recovery.threads import Gate
 from tests.simulation.splits.steps import active, order
 from tests.support.tiers import tiered
@@ -18,7 +20,7 @@ from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.upkeep import encrypting
 
 KEYS = 8
-FIRST = ("postponed", "repair", "peer", "compaction", "encryption", "child", "parent")
+FIRST = ("repair", "peer", "compaction", "encryption", "child", "parent")
 SECOND = ("repair", "peer", "compaction", "encryption", "child", "drop", "stop")
 CASES = [
     *product(FIRST, ["opening"], SECOND),
@@ -59,7 +61,7 @@ class Overlap:
         await world.settle()
         self.member = next(each for each in reversed(world.cluster.nodes) if not each.leads)
         (self.partition,) = active(world)
-        await self.member.process.start(self.member.node.snapshots.copier.take(self.hosted))
+        await checkpointed(self.hosted)
 
     @property
     def hosted(self):
@@ -81,13 +83,11 @@ class Overlap:
         self.monkeypatch.setattr(owner, name, gated)
         self.gate.arm(self.member.executors[1])
 
-    async def postponed(self):
-        await self.member.crash(power_lost=True)
-        self.member._forget_stores()
-        self.member.start()
-        self.gate.arm(self.member.executors[1])
-
     async def repair(self):
+        """The checkpoint is damaged too, so the store is rebuilt from the log."""
+        if not self.hosted.store.is_stand_in and (keys := first_item_keys(self.hosted.store, 1)):
+            damage_row(self.hosted.store, keys[0], None)
+            self.hosted.store.checkpoints.begin(self.hosted.store.applied())()
         self.member.process.call(self.hosted.events.damaged, self.hosted, Damage.ROW, "a bit flipped")
 
     async def peer(self):
@@ -155,7 +155,6 @@ def test_both_end_with_equal_replicas_and_no_leftovers(monkeypatch, case):
         await asyncio.sleep(1)
         if second == "drop":
             assert await until(overlap.is_gone, 40, step=0.05), overlap.world.cluster.failures
-            assert not overlap.member.disk.list("data/snapshots")
         else:
             await world.write(3, keys=KEYS)
             assert await until(overlap.is_done, 40, step=0.05), overlap.world.cluster.failures
@@ -167,5 +166,4 @@ def test_both_end_with_equal_replicas_and_no_leftovers(monkeypatch, case):
             await world.check_items()
         world.check()
 
-    sizes = {"large_store_bytes": 1} if (first, step) == ("peer", "creating") else {}  # only those come as a file
-    run(5, story, snapshot_log_bytes=64 << 20, roll_call_seconds=1.0, **sizes)
+    run(5, story, roll_call_seconds=1.0)

@@ -38,10 +38,10 @@ SAMPLE = [
     Survivors(logs="Y diverged early"),
     Survivors(kind="child"),
     Survivors(kind="Y locked"),
-    Survivors(kind="log replica", snapshot="intact", logs="Y longer"),
+    Survivors(kind="log replica", checkpoint="intact", logs="Y longer"),
     Survivors(damaged_log="Y"),
     Survivors(store="flipped, known", size="large"),
-    Survivors(store="flipped", snapshot="intact", logs="Y far behind", size="large"),
+    Survivors(store="flipped", checkpoint="intact", logs="Y far behind"),
 ]
 
 
@@ -90,7 +90,7 @@ def test_the_liveness_checker_finds_the_stall(is_broken):
 @pytest.mark.extended
 def test_a_survivor_that_cannot_trust_the_end_of_its_log_does_not_vote():
     async def story(world):
-        scene = Scene(world, Survivors(store="intact", snapshot="intact", y_store="running"))
+        scene = Scene(world, Survivors(store="intact", checkpoint="intact", y_store="running"))
         await scene.prepare()
         scene.flip_entry(scene.y, scene.hosted(scene.y).replica.last_position)
         await scene.y.crash()

@@ -86,7 +86,7 @@ def test_entries_are_not_carried_if_an_earlier_one_was_replaced_during_the_read(
         assert rewrite.called != is_replaced
 
     with planted(LmdbStore, "write"), expecting_errors():
-        run_on_small_disks(story, snapshot_log_bytes=32 << 20, log_segment_bytes=1 << 20)
+        run_on_small_disks(story, log_segment_bytes=1 << 20)
 
 
 def test_entries_that_do_not_fit_on_a_full_disk_are_not_carried_and_deletes_go_on():
@@ -100,7 +100,7 @@ def test_entries_that_do_not_fit_on_a_full_disk_are_not_carried_and_deletes_go_o
         await site.delete(range(6), BYSTANDER)
 
     with planted(LmdbStore, "write"), expecting_errors():
-        run_on_small_disks(story, snapshot_log_bytes=32 << 20)
+        run_on_small_disks(story)
 
 
 def test_a_table_that_throttles_clients_answers_their_retries_and_lets_jobs_wait():

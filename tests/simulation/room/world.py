@@ -31,7 +31,6 @@ DISK_BYTES = 24 << 20
 SETTINGS = {
     "disk_reserve_bytes": 2 << 20,
     "log_segment_bytes": 512 << 10,
-    "snapshot_log_bytes": 512 << 10,
     "log_keep_seconds": 1,
 }
 STORE_SIZES = {"small": 1 << 30, "large": 1}

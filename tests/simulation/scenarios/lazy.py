@@ -61,7 +61,7 @@ def draw_lazy(seed: int) -> LazyPlan:
     random = Random(f"{seed}/lazy")
     settings = {**Shape().settings, "scrub_interval": SCRUB_SECONDS}
     if random.random() < 0.5:
-        settings |= {"snapshot_log_bytes": 8 << 10, "log_keep_seconds": 0.5}
+        settings |= {"log_keep_seconds": 0.5}
     split_pause = random.choice((None, (0.1, 1.5)))
     return LazyPlan(
         shape=Shape(partitions=random.choice((1, 2, 3)), settings=settings, split_pause=split_pause),

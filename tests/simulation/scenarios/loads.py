@@ -85,11 +85,10 @@ def _sent_blocks():
 
 
 def _draw_shape(random):
-    """Few nodes and partitions, and few snapshots, since each job adds a table."""
+    """Few nodes and partitions, since each job adds a table."""
     shape = draw_shape(random)
-    settings = {**shape.settings, "snapshot_log_bytes": 64 << 10}
     zones = (random.choice((1, 1, 2)), 1, 1)
-    return replace(shape, zones=zones, partitions=random.choice((1, 1, 2)), split_pause=(0.3, 3.0), settings=settings)
+    return replace(shape, zones=zones, partitions=random.choice((1, 1, 2)), split_pause=(0.3, 3.0))
 
 
 class _Loads(Scenario):

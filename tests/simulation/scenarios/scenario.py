@@ -48,7 +48,6 @@ MOVED_SECONDS = 90.0
 """Within so long after healing replicas that were lost, or have to move, are where they should be."""
 MOVING = ("wiped disk", "flipped bit in the log", "drained node")
 SCRUBBED = ("flipped bit in a row", "flipped bit in the log", "damaged page", "aimed page damage")
-DAMAGING = (*SCRUBBED, "flipped bit in a snapshot")
 REPAIRED_SECONDS = 20.0
 """Within so long after healing the scrub has found what is damaged, and it is made anew."""
 
@@ -141,7 +140,7 @@ class Scenario(ABC):
         self.violations += self.cluster.failures
         if not self._plan.server_errors:
             self.violations += self.cluster.server_errors[:3]
-        if self.cluster.totals["damage found"] and not any(self.storm.counts[kind] for kind in DAMAGING):
+        if self.cluster.totals["damage found"] and not any(self.storm.counts[kind] for kind in SCRUBBED):
             self.violations.append("rows were damaged, and nothing had damaged them")
 
     async def _break(self) -> None:

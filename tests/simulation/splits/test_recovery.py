@@ -17,8 +17,8 @@ from tests.support.waiting import until
 from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.replicas.hand_overs import HandOvers
 from trizone.storagenode.replicas.replacing.live_copy import LiveCopy
-from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.splits.children import Children
+from trizone.storagenode.state.lineage import encode_seal
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.row_sums import ALL
 from trizone.storagenode.transfer.installer import Installer
@@ -122,15 +122,8 @@ def test_a_preferred_leader_takes_over_only_when_it_has_derived_its_state(monkey
 
 
 @pytest.mark.rotating_repeats
-@pytest.mark.parametrize(
-    ("steps", "settings"),
-    [
-        ([(SnapshotCopier, "take"), (Checkpointing, "_take")], {"large_store_bytes": 1 << 30}),
-        ([(Children, "endow")], {}),
-    ],
-    ids=["no bases", "no stores"],
-)
-def test_a_lagging_parent_keeps_its_rows_while_its_children_need_them(steps, settings, monkeypatch):
+@pytest.mark.parametrize("step", [(Checkpointing, "_take"), (Children, "endow")], ids=["no bases", "no stores"])
+def test_a_lagging_parent_keeps_its_rows_while_its_children_need_them(step, monkeypatch):
     async def story(made):
         await made.start((TABLE, "other"))
         await made.write(40)
@@ -149,13 +142,14 @@ def test_a_lagging_parent_keeps_its_rows_while_its_children_need_them(steps, set
 
             monkeypatch.setattr(owner, name, delayed)
 
-        for step in steps:
-            delay(*step, lambda _: True)
+        delay(*step, lambda _: True)
         delay(Installer, "_attempt", lambda hosted: hosted is not lagging)
         await order(made, parent)
         assert await until(lambda: lagging.partition.split is not None, step=0.0002)
         for other in made.cluster.nodes:
             network.cut(late.name, other.name)
+        (leading,) = (each for each in made.cluster.nodes if each.node.hosted(parent.id).serving)
+        leading.process.call(leader(made, parent).propose, encode_seal(lagging.partition.lineage.seal))  # one it lacks
         async with asyncio.timeout(60):
             while leader(made, parent).replica.first_position <= lagging.replica.last_position + 1:
                 item = {"id": {"S": "moves the log on"}, "padding": {"S": "x" * 50_000}}
@@ -168,7 +162,7 @@ def test_a_lagging_parent_keeps_its_rows_while_its_children_need_them(steps, set
         may_go_on.set()
         await finished(made, parent)
 
-    run(4, story, **settings)
+    run(4, story)
 
 
 def test_a_split_waits_for_disk_space_and_names_the_node():
@@ -197,19 +191,15 @@ def test_the_parent_gives_its_space_back_long_before_it_goes():
         parent = await filled(made)
         await split(made, parent)
 
-        def snapshot_sizes():
-            return [
-                node.disk.size_of(f"data/snapshots/{name}")
-                for node in made.cluster.nodes
-                for name in node.disk.list("data/snapshots")
-                if name.startswith(f"{parent.id:016x}") and name.endswith(".data")
-            ]
+        def file_sizes():
+            files = [node.folder.glob(f"partitions*/{parent.id:016x}-*/data.mdb") for node in made.cluster.nodes]
+            return [path.stat().st_size for found in files for path in found]
 
         assert await until(
             lambda: all(hosted.partition.lineage.released_at for hosted in replicas(made, parent)), step=0.002
         ), describe(made.cluster)
         assert await until(
-            lambda: len(snapshot_sizes()) == 3 and all(0 < size < 20_000 for size in snapshot_sizes()), step=0.002
+            lambda: len(file_sizes()) == 3 and all(0 < size < 40_000 for size in file_sizes()), step=0.002
         ), describe(made.cluster)
         assert len(replicas(made, parent)) == 3
         for hosted in replicas(made, parent):

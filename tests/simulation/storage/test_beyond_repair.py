@@ -134,7 +134,7 @@ def test_the_preferred_leader_stays_a_follower_during_a_long_repair(is_elected):
         await world.write(5)
         repairs, hosted = world.node(leader(world)).node.upkeep.repairs, replica(world, leader(world))
         epoch = hosted.replica.epoch
-        async with repairs._copier.bulk:
+        async with repairs._replacer.lock:
             repairs.damaged(hosted, Damage.STORE, "rows are lost")
             assert await world.put(5)
             if is_elected:
@@ -172,7 +172,7 @@ def test_leadership_comes_to_rest_when_no_running_replica_is_intact(down):
 async def begin_long_repair(world, name):
     """The repair waits until the returned stack is closed."""
     repairs, stack = world.node(name).node.upkeep.repairs, AsyncExitStack()
-    await stack.enter_async_context(repairs._copier.bulk)
+    await stack.enter_async_context(repairs._replacer.lock)
     repairs.damaged(replica(world, name), Damage.STORE, "rows are lost")
     return stack
 

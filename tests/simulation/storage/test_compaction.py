@@ -41,7 +41,7 @@ def test_a_store_that_deletes_emptied_shrinks_although_its_log_hardly_grew(monke
         world.check()
         await world.check_items()
 
-    run(1, story, snapshot_log_bytes=64 << 20)
+    run(1, story)
 
 
 @pytest.mark.rotating
@@ -63,25 +63,7 @@ def test_a_failing_compaction_waits_ever_longer(monkeypatch):
         assert tries[1] - tries[0] >= RETRY_INTERVAL_S
         assert tries[2] - tries[1] >= 2 * RETRY_INTERVAL_S
 
-    run(1, story, snapshot_log_bytes=64 << 20)
-
-
-def test_a_table_that_is_deleted_during_its_snapshot_logs_no_error():
-    async def story(world):
-        await world.start()
-        await world.write(40)
-        await world.settle()
-        node, (hosted,) = world.node("node-a"), world.hosted("node-a")
-        taking = node.process.start(node.node.snapshots.copier.take(hosted))
-        await asyncio.sleep(0.1)
-        await world.client.call("DeleteTable", {"TableName": TABLE})
-        assert await until(lambda: hosted.dropped, 1)
-        assert not taking.done()
-        await taking
-
-    with logged_errors() as errors:
-        run(1, story, snapshot_log_bytes=64 << 20, snapshot_bytes_per_second=16 << 10)
-    assert errors == []
+    run(1, story)
 
 
 async def filled(world, count=10):
@@ -101,7 +83,7 @@ def test_a_failed_compaction_leaves_no_file_behind(step):
         await world.write(5)
         await world.check_items()
 
-    run(1, story, snapshot_log_bytes=64 << 20)
+    run(1, story)
 
 
 @pytest.mark.parametrize("moment", ["before the swap", "after it"])
@@ -116,7 +98,9 @@ def test_a_table_that_is_deleted_during_its_compaction_leaves_no_generation(mome
         assert await finish() == (moment == "after it")
         assert await until(lambda: has_one_generation(node) and node.node.space.trash_bytes, 10)
 
-    run(2, story)
+    with logged_errors() as errors:
+        run(2, story)
+    assert errors == []
 
 
 def test_a_compaction_that_meets_a_hidden_row_has_the_store_repaired():
@@ -146,7 +130,7 @@ def test_a_compaction_keeps_all_operation_ids_without_loading_them():
         assert len(kept[0]) >= 15
         assert kept[0] == kept[1] == kept[2]
 
-    run(1, story, snapshot_log_bytes=64 << 20)
+    run(1, story)
 
 
 @pytest.mark.extended

@@ -9,7 +9,7 @@ from tests.simulation.checkers.plain_data import claims_encryption, plain_copies
 from tests.simulation.checkers.replicas import topology_of
 from tests.simulation.encryption.stories import disabled_over_restarts, restart, tell
 from tests.simulation.faults.splits import order_split
-from tests.simulation.harness.replicas import installed, newest, numbers, replace_disk, replica
+from tests.simulation.harness.replicas import checkpointed, installed, numbers, replace_disk, replica
 from tests.simulation.harness.snapshot_cluster import AT_REST_S, ROOMY, TABLE, run
 from tests.simulation.workloads.items import table_definition
 from tests.support.stored_rows import deflated_keys, stored_rows
@@ -79,6 +79,8 @@ def test_an_older_store_is_compacted_once_and_a_rebuild_keeps_its_rows_deflated(
         await made.start()
         await made.write(100, keys=100)
         await made.settle()
+        for name in NAMES:  # or the start would write the rows again
+            await checkpointed(replica(made, name))
         await restart_with(made, compress_large_stores=True)
         before = replica(made, "node-a").store.space().file
         await made.write(1, keys=100)
@@ -110,7 +112,7 @@ def test_a_split_deflates_the_rows_of_children_that_are_below_the_threshold():
         assert sum(child.partition.applied.size for child in made.hosted("node-a")) == size
         await made.check_items()
 
-    run(1, story, large_store_bytes=110_000, snapshot_log_bytes=64 << 20, **ROOMY)
+    run(1, story, large_store_bytes=110_000, **ROOMY)
 
 
 def test_encrypting_a_deflated_store_keeps_it_deflated_and_leaves_no_readable_item():
@@ -147,7 +149,6 @@ def test_nothing_is_deflated_until_the_catalog_is_lifted():
             await asyncio.sleep(AT_REST_S)
         for name in NAMES:
             hosted = replica(made, name)
-            assert newest(made, name).manifest.content_bytes > hosted.partition.applied.size / 2
             own = layout.format_row(hosted.partition_id, hosted.replica.replica)
             assert (deflated_items(made, name), stored_rows(hosted.store)[layout.FORMAT_KEY]) == (0, own)
             assert not is_marked(made, name)

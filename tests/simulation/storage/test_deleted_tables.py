@@ -13,7 +13,6 @@ from tests.simulation.harness.stores import WatchedStores
 from tests.simulation.scenarios.bank import start
 from tests.support.garbage import cyclic_garbage
 from tests.support.simulated.virtual_loop import run_virtual
-from trizone.storagenode.snapshots.copier import SnapshotCopier
 
 CYCLES = 12
 SETTINGS = {**TRIMMING, "log_bytes_max": 64 << 20, "log_keep_seconds": 5.0, "scrub_interval": 5.0}
@@ -75,16 +74,9 @@ async def live_and_die(cluster, client, table, seconds):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seconds", [0, 40], ids=["brief", "with snapshots, scrubs and new leaders"])
+@pytest.mark.parametrize("seconds", [0, 40], ids=["brief", "with checkpoints, scrubs and new leaders"])
 def test_memory_does_not_grow_with_deleted_tables(monkeypatch, seconds):
     monkeypatch.setattr(WatchedStores, "_watched", lambda _, store, *__: store)  # it makes a cycle
-    take = SnapshotCopier.take
-
-    def take_if_useful(copier, hosted, *more):
-        assert hosted.partition.applied.position, "the keeper would repeat this empty snapshot without a pause"
-        return take(copier, hosted, *more)
-
-    monkeypatch.setattr(SnapshotCopier, "take", take_if_useful)
 
     async def main():
         cluster = SimulatedCluster(1, routers=1, shape=Shape(settings=SETTINGS))

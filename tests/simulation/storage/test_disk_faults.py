@@ -2,21 +2,18 @@
 
 import asyncio
 import errno
-from typing import Any
-from unittest.mock import patch
+from pathlib import Path
 
 import pytest
 
-from tests.simulation.harness.replicas import damage_snapshots, follower, installed, leader, numbers, replica
-from tests.simulation.harness.snapshot_cluster import SMALL_STORES, SnapshotCluster, run
+from tests.simulation.harness.replicas import damage_checkpoint, follower, installed, leader, numbers, replica
+from tests.simulation.harness.snapshot_cluster import SMALL_STORES, WHOLE_LOGS, SnapshotCluster, run
 from tests.support.waiting import until
 from trizone.storagenode.core.log_errors import LogBroken
 from trizone.storagenode.replicas.health import Damage
+from trizone.storagenode.upkeep.checkpointing import RETRY_INTERVAL_S
 
 pytestmark = pytest.mark.extended
-
-BIG: dict[str, Any] = {"log_segment_bytes": 64 << 10, "log_bytes_max": 64 << 20, "snapshot_log_bytes": 64 << 20}
-"""A log that keeps all that these tests write."""
 
 
 def segments(made: SnapshotCluster, name: str) -> tuple[int, int]:
@@ -67,7 +64,7 @@ def test_a_follower_that_needs_a_damaged_segment_of_the_leaders_log_gets_a_snaps
         made.check()
         await made.check_items()
 
-    run(11, story, **BIG)
+    run(11, story, **WHOLE_LOGS)
 
 
 @pytest.mark.rotating
@@ -81,14 +78,14 @@ def test_the_scrub_finds_a_damaged_segment_that_nobody_reads() -> None:
         assert oldest + 2 < current
         rot(made, victim, oldest + 1)
         assert await until(lambda: segments(made, victim)[0] > oldest + 1, 30.0)
-        # What was damaged stands in a snapshot: even a machine that loses its power starts from there.
+        # What was damaged stands in a checkpoint: even a machine that loses its power starts from there.
         await made.node(victim).crash(power_lost=True)
         made.node(victim).start()
         await made.write(20)
         await made.settle()
         made.check()
 
-    run(12, story, scrub_interval=2.0, **BIG, **SMALL_STORES)
+    run(12, story, scrub_interval=2.0, **WHOLE_LOGS, **SMALL_STORES)
 
 
 def test_a_replica_whose_own_log_is_damaged_where_it_goes_on_is_brought_back() -> None:
@@ -101,6 +98,7 @@ def test_a_replica_whose_own_log_is_damaged_where_it_goes_on_is_brought_back() -
         # Its rows are rebuilt from the log, which turns out to be damaged half way.
         node = made.node(victim).node
         assert node is not None
+        await damage_checkpoint(replica(made, victim))
         rot(made, victim, oldest + 1)
         node.upkeep.repairs.damaged(replica(made, victim), Damage.STORE, "somebody says so")
         assert await until(lambda: numbers(made, victim)[3] == 2 and installed(made, victim) == 1, 60.0)
@@ -108,7 +106,7 @@ def test_a_replica_whose_own_log_is_damaged_where_it_goes_on_is_brought_back() -
         await made.settle()
         made.check()
 
-    run(13, story, **BIG)
+    run(13, story, **WHOLE_LOGS)
 
 
 def test_a_node_waits_for_room_when_it_starts_on_a_full_disk() -> None:
@@ -206,74 +204,29 @@ def test_a_node_whose_log_fails_stops_and_acknowledges_nothing_after_that(operat
 
 
 @pytest.mark.rotating
-def test_a_damaged_snapshot_is_none_after_a_power_cut() -> None:
-    async def story(made: SnapshotCluster) -> None:
-        await made.start()
-        await made.write(300)
-        await made.rest()
-        await made.settle()
-        victim = follower(made)
-        assert replica(made, victim).replica.first_position > 1
-        damage_snapshots(made, victim)
-        await made.node(victim).crash(power_lost=True)
-        made.node(victim).start()
-        await made.settle()
-        made.check()
-
-    run(17, story)
-
-
-@pytest.mark.rotating
-def test_a_log_beyond_its_bound_is_trimmed_soon_after_snapshots_can_be_written_again() -> None:
+def test_a_log_beyond_its_bound_is_trimmed_soon_after_checkpoints_can_be_written_again() -> None:
     """Growing writes are refused until then."""
 
     async def story(made: SnapshotCluster) -> None:
         await made.start()
-        name = leader(made)
-        member = made.node(name)
+        member = made.node(leader(made))
 
-        def fault(operation: str, path: str) -> OSError | None:
-            refused = operation == "write" and "snapshots" in path
-            return OSError(errno.ENOSPC, "no room for snapshots") if refused else None
+        def refuse_records(operation: str, path: Path) -> None:
+            if operation == "write" and path.name == "checkpoint":
+                raise OSError(errno.ENOSPC, "no room for a record")
 
-        member.disk.fault = fault
+        member.store_disk.before = refuse_records
         assert member.node is not None
         for _ in range(40):
             if member.node.short_of_space:
                 break
             await made.write(50)
         assert member.node.short_of_space
-        assert leader(made) == name
-        member.disk.fault = None
-        assert await until(lambda: member.node is not None and not member.node.short_of_space, 5.0)
+        member.store_disk.before = lambda *_: None
+        assert await until(lambda: member.node is not None and not member.node.short_of_space, RETRY_INTERVAL_S + 2)
         assert await made.put(40)
         await made.settle()
         made.check()
         await made.check_items()
 
-    run(19, story, expected_errors=("no snapshot of partition",))
-
-
-@pytest.mark.rotating
-@pytest.mark.parametrize(("failures", "is_kept"), [(3, True), (15, False)])
-def test_a_leader_deletes_its_snapshot_only_if_read_errors_last(failures, is_kept):
-    async def story(made):
-        await made.start()
-        away = made.node(follower(made))
-        await away.crash()
-        await made.write(400)
-        await made.rest()
-        errors, disk = [OSError(errno.EIO, "the disk fails")] * failures, made.node(leader(made)).disk
-
-        def fault(operation, path):
-            return errors.pop() if errors and path.endswith(".data") and operation == "read" else None
-
-        disk.fault = fault
-        away.start()
-        with patch.object(disk, "remove", wraps=disk.remove) as remove:
-            await made.settle(60.0)
-        removed = [call for call in remove.call_args_list if call.args[0].endswith(".data")]
-        assert (errors, installed(made, away.name), not removed) == ([], 1, is_kept)
-        made.check()
-
-    run(1, story)
+    run(19, story)

@@ -16,7 +16,6 @@ from tests.support.waiting import until
 from trizone.storagenode.core.store_errors import MapFull, StoreFull
 
 pytestmark = pytest.mark.extended
-NO_SNAPSHOTS = {"snapshot_log_bytes": 64 << 20}
 
 
 async def with_old_checkpoint(world):
@@ -43,23 +42,23 @@ async def survives_power_cut(world, member):
 def test_a_sync_on_the_loop_fails_the_test():
     async def story(world):
         member, hosted = await with_old_checkpoint(world)
-        member.process.call(hosted.store.checkpoints.revoke)
+        member.process.call(lambda: hosted.store.checkpoints.begin()())
         assert await until(lambda: world.cluster.failures, 1)
 
     with expecting_errors() as errors:
-        run(1, story, **NO_SNAPSHOTS)
-    assert "Checkpoints.revoke" in errors[0]
+        run(1, story)
+    assert "Checkpoints._finish" in errors[0]
 
 
 @pytest.mark.parametrize("error", [StoreFull("no space"), lmdb.MapFullError()], ids=["disk", "map"])
-def test_a_full_store_goes_on_without_its_checkpoint(error):
+def test_a_full_store_goes_on_with_a_newer_checkpoint(error):
     async def story(world):
         member, hosted = await with_old_checkpoint(world)
         environment, checkpoints = hosted.store._environment, hosted.store.checkpoints
-        transact = environment._transact
+        transact, base = environment._transact, checkpoints.base_position
 
         def needs_old_pages(change):
-            if checkpoints.is_pinning:
+            if checkpoints.pins_old_state:
                 raise error
             return transact(change)
 
@@ -67,13 +66,13 @@ def test_a_full_store_goes_on_without_its_checkpoint(error):
             with member.store_slowness.of(float("inf")):
                 await world.write(1)
                 assert await until(lambda: hosted.applying.paused, 1, 0.01)
-                assert (checkpoints.is_pinning, hosted.out_of_space) == (True, False)
+                assert (checkpoints.pins_old_state, hosted.out_of_space) == (True, False)
             assert await until(lambda: not hosted.applying.entries, 0.1, 0.01)
-        assert not member.store_disk.exists(f"{environment.path}/checkpoint")
+        assert checkpoints.base_position > base
         assert await until(lambda: member.node.space.short, 0.9) == isinstance(error, StoreFull)
         await survives_power_cut(world, member)
 
-    run(1, story, **NO_SNAPSHOTS)
+    run(1, story)
 
 
 @pytest.mark.parametrize("cut", ["before the swap", "after it", "after the choice"])
@@ -89,7 +88,7 @@ def test_a_store_keeps_its_checkpoint_throughout_a_compaction(cut):
             assert await until(lambda: has_one_generation(member), 5)
         await survives_power_cut(world, member)
 
-    run(1, story, **NO_SNAPSHOTS)
+    run(1, story)
 
 
 def test_the_pages_of_a_load_are_written_back_early_and_those_of_clients_are_not():
@@ -113,11 +112,11 @@ def test_the_pages_of_a_load_are_written_back_early_and_those_of_clients_are_not
 
     with (
         patch.object(WatchedFile, "write_back") as write_back,
-        patch("trizone.storagenode.storage.checkpoints.schedule.Schedule.decide", return_value=None),
+        patch("trizone.storagenode.storage.checkpoints.schedule.Schedule.urgency", return_value=None),
         patch("trizone.storagenode.feeds.block_fill.ITEMS_MIN", 1),
         patch("trizone.storagenode.replicas.young_stores.YOUNG_SECONDS", 0),
     ):
-        run(1, story, **NO_SNAPSHOTS)
+        run(1, story)
 
 
 @pytest.mark.parametrize(("leads", "kept_share"), [(False, 0.5), (True, 0)], ids=["follower", "last quarter"])
@@ -132,7 +131,7 @@ def test_a_store_that_may_not_use_a_loan_waits_for_its_end_and_is_not_called_ful
             assert not await until(lambda: hosted.out_of_space or space.short, 1)
         assert await until(lambda: not hosted.applying.entries, 0.01, 0.001)
 
-    run(1, story, **NO_SNAPSHOTS)
+    run(1, story)
 
 
 def test_a_full_map_borrows_no_ballast():
@@ -148,7 +147,7 @@ def test_a_full_map_borrows_no_ballast():
         assert not release.called
         await world.check_items()
 
-    run(1, story, **NO_SNAPSHOTS)
+    run(1, story)
 
 
 def test_a_store_that_a_loan_has_helped_borrows_again_at_once_for_later_entries():
@@ -177,4 +176,4 @@ def test_a_store_that_a_loan_has_helped_borrows_again_at_once_for_later_entries(
             assert await until(lambda: hosted.out_of_space or not queue.entries, 1, 0.001)
             assert not hosted.out_of_space
 
-    run(1, story, **NO_SNAPSHOTS)
+    run(1, story)

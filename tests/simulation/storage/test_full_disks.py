@@ -1,10 +1,9 @@
-"""Full disks in virtual time. Logs, snapshots, stores and trash all take space on the simulated disk."""
+"""Full disks in virtual time. Logs, stores and trash all take space on the simulated disk."""
 
 import asyncio
 import errno
 import logging
-from contextlib import AsyncExitStack
-from functools import partial, wraps
+from functools import wraps
 from inspect import signature
 from unittest.mock import patch
 
@@ -12,7 +11,7 @@ import orjson
 import pytest
 
 from tests.simulation.harness.charged_stores import charge_stores
-from tests.simulation.harness.replicas import follower, leader
+from tests.simulation.harness.replicas import damage_checkpoint, follower, leader
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from tests.simulation.harness.stores import note_damage
 from tests.simulation.identity.world import operator_of
@@ -23,6 +22,7 @@ from trizone.storagenode.core.log_errors import LogCorrupt
 from trizone.storagenode.metrics import StorageNodeMetrics
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.replicas.young_stores import YOUNG_SECONDS
+from trizone.storagenode.storage.checkpoints.schedule import Schedule
 from trizone.storagenode.storage.trash import TRASH_SECONDS
 from trizone.storagenode.transfer.download import Download
 from trizone.storagenode.transfer.installer import Installer
@@ -182,7 +182,7 @@ async def test_a_quota_moves_leaders_although_the_disk_shows_free_space(made):
     victim = made.node(leader(made))
     victim.disk.fault = lambda operation, _: OSError(errno.EDQUOT, "quota") if operation == "allocate" else None
     assert await put(made) == {}
-    await made.check_items()
+    assert (await made.client.call("Scan", {"TableName": TABLE, "ConsistentRead": True})).body["Count"] == 21
     assert not victim.leads
 
 
@@ -205,7 +205,9 @@ async def test_the_first_transaction_succeeds_with_one_disk_short_and_a_zone_dow
     short, _, down = made.cluster.nodes
     short.disk.fill(RESERVE - 1)
     await down.crash()
-    await asyncio.sleep(10)
+    await asyncio.sleep(5)
+    short.disk.fill(RESERVE - 1)  # it has freed some of its log
+    await asyncio.sleep(5)
     assert "node-a" in str(await create(made, "new"))
     writes = [{"Put": {"TableName": TABLE, "Item": {"id": {"S": key}}}} for key in "ab"]
     assert await call(made, "TransactWriteItems", TransactItems=writes, ClientRequestToken="once") == {}
@@ -261,7 +263,7 @@ async def test_deleting_the_table_that_filled_the_disks_lets_writes_resume(made)
             break
         await asyncio.sleep(0.05)
     assert SHORT in str(reply)
-    await fill(made.cluster.nodes, 0)
+    await fill(made.cluster.nodes)
     await call(made, "DeleteTable", TableName="large")
     await resumed(made)
     assert await put(made) == {}
@@ -284,7 +286,7 @@ async def test_a_deleted_tables_stream_stays_on_full_disks_until_it_is_discarded
     assert await put(made) == {}
 
 
-@simulated((TABLE, "large"), snapshot_log_bytes=1 << 30)
+@simulated((TABLE, "large"), log_keep_seconds=90.0)
 async def test_delete_table_frees_a_node_whose_log_is_full_too(made):
     await load(made, "large", 90)
     victim = made.cluster.nodes[2]
@@ -349,40 +351,42 @@ async def test_nodes_start_and_serve_reads_on_full_disks(made, stop):
 
 
 @simulated()
-async def test_a_start_without_space_to_restore_a_snapshot_keeps_it(made):
+async def test_nodes_keep_their_stores_when_they_lose_power_on_full_disks(made):
     await made.write(100)
     await made.rest()
     nodes = made.cluster.nodes
     for member in nodes:
         await member.crash(power_lost=True)
-        member._forget_stores()
-    snapshots = [files(member, "snapshots") for member in nodes]
-    assert all(snapshots)
+    before = [store_files(member) for member in nodes]
     await fill(nodes, 0)
     made.cluster.start()
-    await asyncio.sleep(5)
-    assert [files(member, "snapshots") for member in nodes] == snapshots
+    assert not await until(lambda: any(kept - store_files(each) for kept, each in zip(before, nodes, strict=True)), 5)
 
 
-@pytest.mark.parametrize("writes", [0, 100], ids=["from the log", "from a snapshot"])
+def store_files(member):
+    """Return the inodes of the node's stores that have a checkpoint."""
+    return {(each / "data.mdb").stat().st_ino for each in stores(member) if (each / "checkpoint").exists()}
+
+
+@pytest.mark.parametrize("writes", [0, 100], ids=["from the log", "from a peer"])
 @simulated()
 async def test_a_repair_waits_for_space(made, writes):
     await made.write(writes)
     await made.rest()
     victim = made.node(follower(made))
+    (hosted,) = victim.hosted_of(TABLE)
+    await damage_checkpoint(hosted)
     await fill([victim])
-    snapshots = files(victim, "snapshots")
-    victim.process.call(
-        lambda: victim.node.upkeep.repairs.damaged(victim.hosted_all()[0], Damage.STORE, "a bit flipped")
-    )
+    before = store_files(victim)
+    victim.process.call(victim.node.upkeep.repairs.damaged, hosted, Damage.STORE, "a bit flipped")
     await asyncio.sleep(2)
-    assert (victim.node.upkeep.repairs.repaired, files(victim, "snapshots")) == (0, snapshots)
+    assert (victim.node.upkeep.repairs.repaired, store_files(victim)) == (0, before)
     victim.disk.capacity = None
     assert await until(lambda: victim.node.upkeep.repairs.repaired == 1, 30)
 
 
 @pytest.mark.rotating
-@pytest.mark.parametrize("folder", ["partitions", "snapshots"])
+@pytest.mark.parametrize("folder", ["partitions", "partitions.staged"])
 @simulated(zones=(2, 1, 1))
 async def test_a_replacement_replica_survives_a_disk_that_fills_up_under_it(made, folder):
     await made.write(100)
@@ -393,12 +397,12 @@ async def test_a_replacement_replica_survives_a_disk_that_fills_up_under_it(made
     lost.lose_disk()
     charge_stores(lost)
     for member in (lost, spare):
-        member.disk.fault = lambda _, path, disk=member.disk: disk.fill(0) if f"/{folder}" in path else None
+        member.disk.fault = lambda _, path, disk=member.disk: disk.fill(0) if f"/{folder}/" in path else None
     lost.start()
     assert await until(lambda: lost.disk.capacity or spare.disk.capacity, 20)
     await asyncio.sleep(3)
     assert await put(made) == {}
-    assert not files(lost, "snapshots") + files(spare, "snapshots")
+    assert not stores(lost, "partitions.staged") + stores(spare, "partitions.staged")
 
 
 async def far_behind(made):
@@ -413,20 +417,19 @@ async def far_behind(made):
 
 @pytest.mark.rotating
 @simulated(tables=(TABLE, "other"))
-async def test_a_snapshot_that_cannot_be_installed_does_not_stop_those_of_other_partitions(made):
+async def test_a_snapshot_that_cannot_be_installed_does_not_stop_the_checkpoints_of_other_partitions(made):
     victim = await far_behind(made)
     with patch.object(Download, "open", side_effect=OSError(errno.ENOSPC, "No space left")) as restore:
         victim.start()
         assert await until(lambda: restore.called, 20)
-        copier = victim.node.snapshots.copier
-        before = copier.taken
         await load(made, "other", 50)
-        assert await until(lambda: copier.taken > before, 20)
+        (other,) = victim.hosted_of("other")
+        assert await until(lambda: other.partition.applied.items == 50 and other.store.checkpoints.is_current, 20)
 
 
 @pytest.mark.rotating
 @pytest.mark.parametrize(("free_bytes", "attempts"), [(RESERVE - 1, [4, 16]), (1 << 30, [12, 36])])
-@simulated(partitions=12, snapshot_log_bytes=4 << 10)
+@simulated(partitions=12)
 async def test_snapshots_that_do_not_fit_hold_up_others_only_on_a_short_disk(made, free_bytes, attempts):
     def own_attempts():
         return [call.args[0] for call in begin.call_args_list if call.args[0] in victim.hosted_of(TABLE)]
@@ -466,9 +469,7 @@ async def test_a_repair_does_not_use_a_download_that_is_not_installed(made):
 
 @simulated(log_bytes_max=512 << 10)
 async def test_a_log_over_its_bound_is_named_in_the_error(made):
-    async with AsyncExitStack() as stack:
-        for member in made.cluster.nodes:
-            await stack.enter_async_context(member.node.snapshots.copier.bulk)
+    with patch.object(Schedule, "urgency", return_value=None):
         replies = [await put(made) for _ in range(60)]
     assert "larger than log_bytes_max" in str(replies[-1])
 
@@ -494,48 +495,18 @@ def diverge(_, hosted):
     hosted.events.damaged(hosted, Damage.DIVERGED, "its sum differs")
 
 
-def damage_store_and_fail_snapshot_reads(member, hosted):
-    """The snapshot stays intact."""
-    failing = ("read", snapshot_file(member, hosted))
-    member.disk.fault = lambda *access: OSError(errno.EIO, "the disk fails") if access == failing else None
-    hosted.events.damaged(hosted, Damage.STORE, "a row is lost")
-
-
-def snapshot_file(member, hosted):
-    snapshot = member.node.parts.folder.newest(hosted.partition_id, hosted.replica.replica)
-    return f"data/snapshots/{snapshot.name}.data"
-
-
-async def damaged_with_room_for(made, snapshots, damage):
-    """A node whose replicas need newer snapshots than their own, with space for so many. Also their snapshot files."""
-    await made.write(400, keys=200)
-    await made.rest()
-    member = made.cluster.nodes[-1]
-    await member.crash()
-    await made.write(400, keys=200)
-    await made.rest()
-    member.start()
-    await made.settle()
-    await made.write(8)
-    await made.settle()
-    for peer in made.cluster.nodes[:-1]:
-        for hosted in peer.hosted_all():
-            peer.node.snapshots.keeper.want(hosted)
-    await made.rest()
-    own = {f"data/snapshots/{name}" for name in member.disk.list("data/snapshots") if name.endswith(".data")}
-    member.disk.fill(RESERVE + int(snapshots * max(map(member.disk.size_of, own))))
-    await asyncio.sleep(1)
-    for hosted in member.hosted_all():
-        member.process.call(partial(damage, member, hosted))
-    return member, own
-
-
 @pytest.mark.rotating
-@pytest.mark.parametrize("damage", [corrupt_log, diverge, damage_store_and_fail_snapshot_reads])
+@pytest.mark.parametrize("damage", [corrupt_log, diverge])
 @simulated()
-async def test_a_repair_waits_for_space_rather_than_delete_a_snapshot_that_may_be_intact(made, damage):
-    member, (own,) = await damaged_with_room_for(made, 0.5, damage)
-    assert not await until(lambda: not member.disk.exists(own), 20)
-    assert "disk space" in member.hosted_all()[0].health.blocking_reason
+async def test_a_repair_waits_for_space_rather_than_delete_a_store_that_may_be_intact(made, damage):
+    await made.write(400, keys=200)
+    await made.rest()
+    member = made.node(follower(made))
+    (hosted,), before = member.hosted_of(TABLE), store_files(member)
+    member.disk.fill(RESERVE + hosted.store.space().live // 2)
+    await asyncio.sleep(1)
+    member.process.call(damage, member, hosted)
+    assert not await until(lambda: store_files(member) != before, 20)
+    assert "disk space" in hosted.health.blocking_reason
     await free(made)
     assert await until(lambda: member.node.upkeep.repairs.repaired, 30)

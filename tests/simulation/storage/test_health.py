@@ -1,14 +1,13 @@
-"""A replica that is not whole is no source: not for reads, snapshots, backups or new indexes."""
+"""A replica that is not whole is no source: not for reads, backups or new indexes."""
 
 import asyncio
-from functools import partial
 from unittest.mock import patch
 
 import pytest
 
 from tests.simulation.faults.splits import order_split
 from tests.simulation.harness.compactions import prepare_compaction
-from tests.simulation.harness.replicas import follower, leader, replica
+from tests.simulation.harness.replicas import checkpointed, follower, leader, replica
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from tests.simulation.storage.hidden_rows import (
     ITEMS,
@@ -27,7 +26,7 @@ from trizone.storagenode.control.replica_reports import problem_of
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.replicas.health import Damage, ReplicaHealth
 from trizone.storagenode.replicas.health_file import HealthFile
-from trizone.storagenode.snapshots.copier import SnapshotCopier
+from trizone.storagenode.serving.eventual_reads import EventualReads
 from trizone.storagenode.storage.integrity.verification import Verification
 from trizone.storagenode.upkeep import repair
 
@@ -80,22 +79,9 @@ async def a_stranded_replica_that_hides_rows_serves_none(world):
     assert reply.error == "InternalServerError"
 
 
-async def the_last_good_snapshot_stays(world):
-    member, hosted = await filled(world, follower)
-    take = partial(member.node.snapshots.copier.take, hosted)
-    await take()
-    good = member.disk.list("data/snapshots")
-    await world.write(1)
-    await world.settle()
-    hide_a_row(hosted)
-    await asyncio.gather(take(), take())  # the second one finds the replica under repair
-    assert member.disk.list("data/snapshots") == good
-    assert await until(lambda: member.node.upkeep.repairs.repaired, 5)
-
-
 async def a_restart_does_not_forget_a_verdict(world):
     member, hosted = await filled(world, follower)
-    await member.node.snapshots.copier.bulk.acquire()
+    await member.node.parts.replacer.lock.acquire()
     member.process.call(hosted.events.damaged, hosted, Damage.DIVERGED, "it differs")
     await asyncio.sleep(0.5)
     await member.crash(power_lost=True)
@@ -108,21 +94,24 @@ async def a_restart_does_not_forget_a_verdict(world):
 async def a_verdict_voids_a_running_local_repair(world):
     member, hosted = await filled(world, follower)
     member.process.call(hosted.events.damaged, hosted, Damage.ROW, "a bit flipped")
-    assert await until(member.node.snapshots.copier.bulk.locked, 1, step=0.00001)
+    assert await until(member.node.parts.replacer.lock.locked, 1, step=0.00001)
     member.process.call(hosted.events.damaged, hosted, Damage.DIVERGED, "it differs")
     assert await until(lambda: member.node.transfers.installer.installed, 10)
 
 
 async def a_store_serves_no_read_before_it_is_replayed(world):
-    member, _ = await filled(world, follower)
-    await member.node.snapshots.copier.take(member.hosted_all()[0])
-    await world.write(1)
-    await world.settle()
-    await asyncio.gather(*(node.crash(power_lost=True) for node in world.cluster.nodes))
-    for _ in ("the store is lost", "it is half replayed"):
+    """The exception for the last running node is left out: `custody/test_last_node.py` has it."""
+    member, hosted = await filled(world, follower)
+    await checkpointed(hosted)
+    with hosted.store.checkpoints.suspended():
+        await world.write(1)
+        await world.settle()
+        await asyncio.gather(*(node.crash(power_lost=True) for node in world.cluster.nodes))
+    for _ in ("after the power cut", "after a kill"):
         member.start()
         await asyncio.sleep(2)
-        reply = await world.client.call("Scan", {"TableName": TABLE})
+        with patch.object(EventualReads, "is_last_resort", return_value=False):
+            reply = await world.client.call("Scan", {"TableName": TABLE})
         assert reply is None or reply.error
         await member.crash()
     world.cluster.start()
@@ -164,18 +153,6 @@ MUTANTS.add(
     a_stranded_replica_that_hides_rows_serves_none,
     "== .InternalServerError",
     replaced(repair, "require_whole", skip),
-)
-MUTANTS.add(
-    "a snapshot's source is not verified",
-    the_last_good_snapshot_stays,
-    "snapshots.* == good",
-    replaced(SnapshotCopier, "_verify_source", skip),
-)
-MUTANTS.add(
-    "a damaged replica takes snapshots",
-    the_last_good_snapshot_stays,
-    "snapshots.* == good",
-    replaced(ReplicaHealth, "may_take_snapshots", True),
 )
 MUTANTS.add(
     "a verdict is not saved",

@@ -5,7 +5,7 @@ from unittest.mock import patch
 
 import pytest
 
-from tests.simulation.harness.replicas import newest, replica
+from tests.simulation.harness.replicas import replica
 from tests.simulation.harness.snapshot_cluster import AT_REST_S, ROOMY, TABLE, run
 from tests.support.waiting import until
 from trizone.storagenode.core.store_errors import StoreBroken
@@ -16,7 +16,7 @@ pytestmark = pytest.mark.extended
 
 NODE = "node-a"
 KEYS = 200
-SETTINGS = {"large_store_bytes": 1, "snapshot_log_bytes": 64 << 20, "scrub_interval": 1e6, **ROOMY}
+SETTINGS = {"large_store_bytes": 1, "scrub_interval": 1e6, **ROOMY}
 
 
 @pytest.fixture(autouse=True)
@@ -26,10 +26,6 @@ def samples(monkeypatch):
     monkeypatch.setattr("tests.simulation.harness.snapshot_cluster.PADDING", 1300)  # two rows fill 70 % of a page
     with patch.object(PinnedFile, "compact_bytes", autospec=True, side_effect=PinnedFile.compact_bytes) as spy:
         yield spy
-
-
-def copier(world):
-    return world.node(NODE).node.snapshots.copier
 
 
 def compacted(world):
@@ -49,13 +45,12 @@ async def fill_and_delete(world):
     await world.settle()
 
 
-def test_it_shrinks_without_a_snapshot_and_is_left_alone_after_single_writes_and_a_restart(samples):
+def test_it_shrinks_and_is_left_alone_after_single_writes_and_a_restart(samples):
     async def story(world):
         await fill_and_delete(world)
         full = file_bytes(world)
-        assert newest(world, NODE) is None
         await asyncio.sleep(AT_REST_S)
-        assert (copier(world).taken, compacted(world), samples.call_count) == (0, 1, 3)
+        assert (compacted(world), samples.call_count) == (1, 3)
         assert file_bytes(world) < 0.6 * full
         for _ in range(5):
             await world.put(1)

@@ -8,14 +8,14 @@ import pytest
 
 from tests.simulation.harness.keys import OTHER_KEYS
 from tests.simulation.harness.replicas import follower, leader, replica
-from tests.simulation.harness.snapshot_cluster import ROOMY, SMALL_STORES, TABLE, run
+from tests.simulation.harness.snapshot_cluster import SMALL_STORES, TABLE, WHOLE_LOGS, run
 from tests.support.waiting import until
 from trizone.storagenode.replicas import applier, loader
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.partition import PartitionMachine
 
 NAMES = ("node-a", "node-b", "node-c")
-QUIET = {"large_store_bytes": 1, "snapshot_log_bytes": 64 << 20, "scrub_interval": 1e6, **ROOMY}
+QUIET = {"large_store_bytes": 1, "scrub_interval": 1e6, **WHOLE_LOGS}
 ENCRYPTED = {"SSESpecification": {"Enabled": True, "SSEType": "KMS", "KMSMasterKeyId": OTHER_KEYS[0]}}
 BY_VALUE = {"IndexName": "by-v", "KeySchema": [{"AttributeName": "v", "KeyType": "HASH"}]}
 INDEXED = {
@@ -106,7 +106,7 @@ def test_only_reads_of_waiting_writes_force_a_commit(options):
 
 
 @extended
-@pytest.mark.parametrize("cause", ["small store", "little space", "bound of the node"])
+@pytest.mark.parametrize("cause", ["little space", "bound of the node"])
 def test_other_stores_commit_at_least_twice_a_second(cause, monkeypatch):
     async def story(made):
         await begin(made)
@@ -116,7 +116,25 @@ def test_other_stores_commit_at_least_twice_a_second(cause, monkeypatch):
 
     if cause == "bound of the node":
         monkeypatch.setattr(applier, "LATE_BYTES_MAX", 3 * applier.LATE_ENTRY_BYTES)
-    run(1, story, **QUIET | (SMALL_STORES if cause == "small store" else {}))
+    run(1, story, **QUIET)
+
+
+@extended
+@pytest.mark.parametrize("cause", [None, "little space", "bound of the node"])
+def test_a_busy_small_store_gathers_its_writes_if_it_has_room(cause, monkeypatch):
+    async def story(made):
+        await begin(made)
+        for member in made.cluster.nodes if cause == "little space" else ():
+            member.disk.capacity = 1 << 30
+        assert min(await commits_in_six_seconds(made)) >= 4, "its first writes do not wait"
+        commits = await commits_in_six_seconds(made)
+        assert min(commits) >= 12 if cause else max(commits) <= 2
+        await read_in_every_way(made, "new-59", consistent=True)
+        assert await until(lambda: not any(waiting(made)), applier.BUSY_WAIT_MAX_S + 1)
+
+    if cause == "bound of the node":
+        monkeypatch.setattr(applier, "BUSY_BYTES_MAX", applier.LATE_ENTRY_BYTES)
+    run(1, story, **QUIET | SMALL_STORES)
 
 
 @extended

@@ -36,7 +36,7 @@ def test_old_log_segments_are_examined_before_a_new_replica_is_flushed():
         await made.rest()
         assert not made.cluster.failures
 
-    run(1, story, snapshot_log_bytes=1 << 30)
+    run(1, story)
 
 
 def test_a_restart_does_not_open_a_deleted_partition_that_the_saved_catalog_lists():

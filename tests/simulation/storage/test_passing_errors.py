@@ -10,6 +10,7 @@ from tests.simulation.harness.snapshot_cluster import run
 from tests.support.waiting import until
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.storage import stop_files
+from trizone.storagenode.storage.catalog_copy import FILE_NAME
 
 pytestmark = pytest.mark.extended
 
@@ -28,7 +29,7 @@ def fail_reads(node, part_of_path):
 
 
 @pytest.mark.rotating
-def test_a_repair_keeps_its_snapshot_while_no_peer_offers_another():
+def test_a_repair_keeps_its_store_while_no_peer_offers_another():
     async def story(world):
         await with_trimmed_logs(world)
         for node in world.cluster.nodes:
@@ -44,21 +45,6 @@ def test_a_repair_keeps_its_snapshot_while_no_peer_offers_another():
     run(1, story)
 
 
-def test_an_idle_replica_with_a_trimmed_log_replaces_a_missing_snapshot():
-    async def story(world):
-        await with_trimmed_logs(world)
-        node = world.node(follower(world))
-        await node.crash()
-        for name in node.disk.list("data/snapshots"):
-            node.disk.note_damage(f"data/snapshots/{name}")
-            node.disk.remove(f"data/snapshots/{name}")
-        node.start()
-        assert await until(lambda: len(node.disk.list("data/snapshots")) == 2, 30)
-        assert node.node.transfers.installer.installed == 0
-
-    run(1, story)
-
-
 def test_starts_that_stop_at_a_read_error_do_not_count_as_crashes():
     async def story(world):
         await with_trimmed_logs(world)
@@ -67,7 +53,7 @@ def test_starts_that_stop_at_a_read_error_do_not_count_as_crashes():
         await node.crash()
         for _ in range(stop_files.UNSTEADY_MAX):
             node.start()
-            fail_reads(node, ".manifest")
+            fail_reads(node, FILE_NAME)
             assert await until(lambda: node.down, 5)
         assert stop_files.last_stop(node.disk, "data").trusted
 

@@ -8,7 +8,7 @@ from unittest.mock import patch
 import orjson
 import pytest
 
-from tests.simulation.harness.replicas import damage_snapshots, follower, leader, numbers, replica
+from tests.simulation.harness.replicas import checkpointed, follower, leader, numbers, replica
 from tests.simulation.harness.snapshot_cluster import SMALL_STORES, TABLE, SnapshotCluster, run
 from tests.simulation.harness.stores import damage_row
 from tests.support.stored_rows import stored_rows
@@ -86,7 +86,7 @@ def test_a_hidden_row_is_found_and_comes_back_from_the_log(whose: Callable[[Snap
     run(1, story, scrub_interval=INTERVAL)
 
 
-def test_a_damaged_row_is_never_read_and_comes_back_from_the_snapshot() -> None:
+def test_a_damaged_row_is_never_read_and_comes_back_from_the_checkpoint_before_it() -> None:
     async def story(made: SnapshotCluster) -> None:
         await fill(made)
         victim = leader(made)
@@ -106,19 +106,19 @@ def test_a_damaged_row_is_never_read_and_comes_back_from_the_snapshot() -> None:
 
 
 async def fill(made: SnapshotCluster) -> None:
-    """Start, and write so much that all have snapshots."""
+    """Start, and write so much that all logs are trimmed."""
     await made.start()
     await made.write(300)
     await made.rest()
     await made.settle()
 
 
-def test_a_replica_whose_snapshot_is_damaged_too_gets_the_leaders() -> None:
+def test_a_replica_whose_checkpoint_is_damaged_too_gets_the_leaders_file() -> None:
     async def story(made: SnapshotCluster) -> None:
         await fill(made)
         victim = follower(made)
-        damage_snapshots(made, victim)
         hide(replica(made, victim))
+        await checkpointed(replica(made, victim))
         await repaired(made, victim, 3 * FOUND_SECONDS)
         node = made.node(victim).node
         assert node is not None
@@ -142,8 +142,8 @@ def test_a_replica_is_mended_by_the_leaders_snapshot_while_clients_write() -> No
     async def story(made: SnapshotCluster) -> None:
         await fill(made)
         victim = follower(made)
-        damage_snapshots(made, victim)
         hide(replica(made, victim))
+        await checkpointed(replica(made, victim))
         mended = asyncio.create_task(repaired(made, victim, 3 * FOUND_SECONDS))
         while not mended.done():
             await made.write(8)
@@ -161,8 +161,8 @@ def test_the_one_whole_replica_mends_the_two_others() -> None:
         await fill(made)
         first, *others = sorted((member.name for member in made.cluster.nodes), key=lambda name: name != leader(made))
         for victim in (first, others[0]):
-            damage_snapshots(made, victim)
             flip(replica(made, victim))
+        await asyncio.gather(*(checkpointed(replica(made, victim)) for victim in (first, others[0])))
         assert await until(lambda: numbers(made, first)[3] + numbers(made, others[0])[3] == 2, 120.0)
         await made.settle()
         assert is_right(made, KEY, await get(made, KEY))
@@ -175,8 +175,8 @@ def test_a_row_damaged_everywhere_fails_at_once_and_the_rest_is_served() -> None
     async def story(made: SnapshotCluster) -> None:
         await fill(made)
         for member in made.cluster.nodes:
-            damage_snapshots(made, member.name)
             flip(replica(made, member.name))
+            await checkpointed(replica(made, member.name))
         loop = asyncio.get_running_loop()
 
         def hopeless() -> bool:

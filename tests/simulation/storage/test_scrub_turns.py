@@ -93,5 +93,5 @@ def test_the_scrub_ends_although_a_stream_adds_rows_faster_than_its_rate():
         assert checking.done()
         assert scrub.replicas_checked > before
 
-    with patch("trizone.storagenode.snapshots.walking.SLICE_ROWS", 8):
+    with patch("trizone.storagenode.replicas.walking.SLICE_ROWS", 8):
         run(3, story, **SLOW | {"scrub_bytes_per_second": 100_000})

@@ -19,7 +19,7 @@ TRIMMED_BYTES = 3 * SMALL["log_segment_bytes"]
 
 
 def log_bytes(world, name):
-    return world.node(name).node.snapshots.trimmer._log.size
+    return world.node(name).node.trimming.trimmer._log.size
 
 
 async def logs_shrink(world):
@@ -86,8 +86,6 @@ def test_a_log_that_was_trimmed_to_its_end_can_be_continued_from_there_after_res
         await world.settle()
         away, end = leader(world), replica(world, leader(world)).replica.last_position
         others = [member for member in world.cluster.nodes if member.name != away]
-        for member in others:
-            member.node.snapshots.keeper.want(replica(world, member.name))
         await asyncio.sleep(10)
         for member in others:  # a start begins a new segment
             await member.crash()
@@ -98,7 +96,6 @@ def test_a_log_that_was_trimmed_to_its_end_can_be_continued_from_there_after_res
         await asyncio.sleep(10)
         await world.write(writes)
         for member in others:
-            member.node.snapshots.keeper.want(replica(world, member.name))
             await asyncio.sleep(2)
             await member.crash()
             member.start()

@@ -201,7 +201,6 @@ async def other_scans_evict_it(world):
 def test_a_compaction_does_not_hide_damage_from_an_export(event, monkeypatch):
     async def story(world):
         member, hosted = await filled(world, leader)
-        await member.process.start(member.node.snapshots.copier.take(hosted))  # a later one would find the damage
         finish = await prepare_compaction(member, hosted)
         damage_at_first_read(hosted)
         await export.start(world)

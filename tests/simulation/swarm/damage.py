@@ -1,7 +1,6 @@
-"""Damaged pages and snapshots, lost stores and restored disks, in the one zone whose disks may lose data."""
+"""Damaged pages, lost stores and restored disks, in the one zone whose disks may lose data."""
 
 import struct
-import threading
 from contextlib import suppress
 from typing import Final
 
@@ -14,7 +13,6 @@ from tests.simulation.faults.storm import Fault, Storm
 from tests.simulation.harness.cluster import Member, NodeMember
 from tests.simulation.harness.copies import DiskImage
 from tests.support.damage.pages import WRONG_TRANSACTIONS, Pages, change_last_transaction, damaged, put_back
-from trizone.storagenode.storage.checkpoints.record import CheckpointKind, kind_of
 
 LATER_PAGE, LOCK_FILE = "leaf of a later transaction", "lock file"
 PAGE_DAMAGES: Final = (
@@ -34,7 +32,6 @@ def damage_page(storm: Storm, node: Member | None) -> None:
         return
     if not (paths := sorted(path for path in node.folder.glob("partitions*/**/*.mdb") if path.name != "lock.mdb")):
         return
-    _let_copies_finish()
     path, damage = storm.random.choice(paths), storm.random.choice(PAGE_DAMAGES)
     storm.cluster.trace.note(f"{node.name} has damage in {path.relative_to(node.folder)}: {damage}")
     node.stores_are_damaged = True
@@ -54,22 +51,10 @@ def damage_page(storm: Storm, node: Member | None) -> None:
         storm.cluster.totals["damaged pages"] += 1
 
 
-def damage_snapshots(storm: Storm, node: Member | None) -> None:
-    """Flip a bit in each of the node's snapshots, those that it is writing included."""
-    if not _may_lose_data(storm, node):
-        return
-    storm.cluster.trace.note(f"{node.name} has damage in its snapshots")
-    for path in node.disk.files():
-        if "/snapshots/" in path and ".data" in path and (size := node.disk.size_of(path)):
-            node.disk.flip_bit(path, storm.random.randrange(size), storm.random.randrange(8))
-
-
 async def damaged_page(storm: Storm) -> None:
     """The node repairs its store from its own files, or after their damage from a peer."""
     node = unlucky_node(storm)
     damage_page(storm, node)
-    if storm.random.random() < 0.4:
-        damage_snapshots(storm, node)
     if node is not None and storm.random.random() < 0.2:
         await node.crash()
 
@@ -87,12 +72,10 @@ async def damaged_checkpoint(storm: Storm) -> None:
 
 
 async def lost_stores(storm: Storm) -> None:
-    """A power cut finds no checkpoints. Only the unlucky zone loses those that it relies on, or its snapshots."""
+    """A power cut finds no stores. Outside the unlucky zone, that happens only while the logs could rebuild them."""
     node = storm.random.choice((storm.node(), unlucky_node(storm) or storm.node()))
-    if storm.random.random() < 0.6:
-        damage_snapshots(storm, node)
     await node.crash(power_lost=True)
-    if node.down and (node.zone == storm.unlucky_zone or not _relies_on_checkpoints(node)):
+    if node.down and (node.zone == storm.unlucky_zone or node.durability.has_whole_logs):
         node._forget_stores()
 
 
@@ -125,18 +108,6 @@ async def wiped_auto_admin(storm: Storm) -> None:
 
 def _may_lose_data(storm: Storm, node: Member | None) -> bool:
     return isinstance(node, NodeMember) and node.zone == storm.unlucky_zone and unlucky_node(storm) is not None
-
-
-def _relies_on_checkpoints(node: NodeMember) -> bool:
-    records = node.folder.glob("partitions*/**/checkpoint")
-    return any(kind_of(record.read_bytes()) is CheckpointKind.RELIED_ON for record in records)
-
-
-def _let_copies_finish() -> None:
-    """A copy runs in a real thread. Whether it sees the damage must not depend on that thread's speed."""
-    for thread in threading.enumerate():
-        if thread.name == "lmdb-copy":
-            thread.join(1.0)  # after that it waits for its reader
 
 
 KINDS: Final[dict[str, Fault]] = {

@@ -17,7 +17,7 @@ from tests.support.simulated.process import current_process
 from trizone.autoadmin.consensus.state import MemoryState
 
 STORES: Final = "stores"
-FILES: Final = "log, snapshots and other files"
+FILES: Final = "log and other files"
 STATE: Final = "auto-admin's state"
 
 

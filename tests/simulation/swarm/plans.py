@@ -19,7 +19,14 @@ CAUSES: Final = (
 )
 """Faults that start a recovery."""
 OBSTACLES: Final = (
-    *("aimed EIO", "aimed EIO", "aimed EIO", "aimed ENOSPC", "aimed ENOSPC", "aimed crash", "aimed snapshot damage"),
+    *(
+        "aimed EIO",
+        "aimed EIO",
+        "aimed EIO",
+        "aimed ENOSPC",
+        "aimed ENOSPC",
+        "aimed crash",
+    ),
     *("full stores", "failing stores", "failing disk", "aimed stop", "aimed page damage"),
 )
 """Faults that get in its way."""
@@ -109,7 +116,6 @@ def _draw_shape(random: Random, *, log_replicas: bool) -> Shape:
         "log_segment_bytes": 32 << 10,
         "log_bytes_max": 960 << 10,
         "log_keep_seconds": random.choice((0.2, 0.2, 5.0)),
-        "snapshot_log_bytes": random.choice((2 << 10, 8 << 10)),
         "snapshot_bytes_per_second": random.choice((256 << 10, 1 << 20, 4 << 20)),
         "scrub_interval": random.choice((2.0, 3.0)),
         "scrub_bytes_per_second": random.choice((512 << 10, 32 << 20)),

@@ -42,7 +42,7 @@ class _Swarm(ItemScenario):
         self._changes_tables = False
         self._calls = DiskCalls(self.cluster)
         errors = DiskErrors(self.storm, self._calls, plan.focus)
-        aimed = {"aimed page damage": damage.damage_page, "aimed snapshot damage": damage.damage_snapshots}
+        aimed = {"aimed page damage": damage.damage_page}
         self.storm.add_kinds(damage.KINDS | errors.kinds | {name: errors.aimed(each) for name, each in aimed.items()})
 
     async def main(self) -> None:

@@ -14,7 +14,7 @@ LOWERED: Final[Mapping[str, Mapping[str, float]]] = {
     "short steps": {"SLICE_ROWS": 16, "STEP_ROWS": 16, "SYNC_BYTES": 4 << 10},
     "early files": {"YOUNG_SECONDS": 0.1},
 }
-"""Snapshots, the scrub and splits have settings instead, and every simulated node takes checkpoints often."""
+"""Trimming, the scrub and splits have settings instead, and every simulated node takes checkpoints often."""
 
 
 @contextmanager

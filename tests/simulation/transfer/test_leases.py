@@ -15,10 +15,10 @@ from tests.support.mutants.registry import Mutants
 from tests.support.mutants.suites import MutantTests
 from tests.support.tiers import tiered
 from tests.support.waiting import until
-from trizone.storagenode.snapshots.leases import LogLeases
-from trizone.storagenode.snapshots.walking import require_whole
+from trizone.storagenode.replicas.walking import require_whole
 from trizone.storagenode.transfer import download
 from trizone.storagenode.transfer.progress import DownloadProgress
+from trizone.storagenode.trimming.leases import LogLeases
 
 pytestmark = pytest.mark.extended
 
@@ -33,7 +33,7 @@ def installs_slowly_beside_writes(trouble="none"):
     async def story(rebuild, world):
         await rebuild.prepare(world)
         if trouble == "nearly full log":
-            rebuild.node(rebuild.source).snapshots.trimmer.fullness = lambda: 0.8
+            rebuild.node(rebuild.source).trimming.trimmer.fullness = lambda: 0.8
         leaders_disk = world.node(rebuild.source).disk
         is_crowded = trouble == "crowded leader"
         with patch.object(leaders_disk, "free", lambda _: RESERVE + (800 << 10)) if is_crowded else nullcontext():

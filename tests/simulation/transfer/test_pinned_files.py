@@ -19,9 +19,9 @@ from tests.support.tiers import tiered
 from tests.support.waiting import until
 from trizone.cluster.wire.replication_pb2 import SnapshotReply
 from trizone.storagenode.replicas import pins
-from trizone.storagenode.snapshots.leases import LEASE_S
 from trizone.storagenode.storage.layout import ITEM
 from trizone.storagenode.storage.lmdb_generation import LmdbGeneration
+from trizone.storagenode.trimming.leases import LEASE_S
 
 pytestmark = pytest.mark.extended
 
@@ -160,7 +160,7 @@ def test_a_low_rate_limit_does_not_cost_a_transfer_its_pin_beside_writes(slow_si
     async def story(rebuild, world):
         await rebuild.prepare(world)
         await rebuild.begin(pieces=1)
-        rebuild.node(getattr(rebuild, slow_side)).snapshots.pace.bytes_per_second = 6000
+        rebuild.node(getattr(rebuild, slow_side)).assembly.pace.bytes_per_second = 6000
         await write_and_read(rebuild, world, lambda: not rebuild.sender.lifecycle.unverified_copies, 30)
         await rebuild.finish()
         assert rebuild.offers == [rebuild.source]

@@ -16,7 +16,7 @@ from tests.support.waiting import until
 from trizone.autoadmin.plans.stalls import STALLED_AFTER_S
 from trizone.cluster.wire.replication_pb2 import SnapshotReply
 from trizone.storagenode.replicas.health import Damage
-from trizone.storagenode.snapshots.walking import RowsDamaged
+from trizone.storagenode.replicas.walking import RowsDamaged
 from trizone.storagenode.transfer.download import Download
 from trizone.storagenode.transfer.intake import Intake
 from trizone.storagenode.transfer.pinning import FilePin

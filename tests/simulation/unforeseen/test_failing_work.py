@@ -18,8 +18,6 @@ from trizone.storagenode.feeds.region_feed import RegionFeed
 from trizone.storagenode.feeds.shard_rollover import ShardRollover
 from trizone.storagenode.feeds.stream_trimming import StreamTrimming
 from trizone.storagenode.replicas import errors
-from trizone.storagenode.snapshots import copier
-from trizone.storagenode.snapshots.copier import SnapshotCopier
 from trizone.storagenode.splits import children
 from trizone.storagenode.splits.cuts import CutSearch
 from trizone.storagenode.state.commands import codec as commands
@@ -27,6 +25,7 @@ from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.writes import pipeline
 from trizone.storagenode.storage.range_copy import RangeCopy
 from trizone.storagenode.upkeep.checkpointing import Checkpointing
+from trizone.storagenode.upkeep.compactor import Compactor
 from trizone.storagenode.upkeep.rewinding import Rewinding
 from trizone.storagenode.upkeep.scrub import Scrub
 
@@ -158,20 +157,10 @@ def test_a_failing_split_is_repeated(owner, name):
     run_planted(story)
 
 
-@pytest.mark.slow
-def test_a_row_that_no_snapshot_can_read_does_not_pin_the_log():
-    async def story(bed):
-        stores = [each.store for each in bed.replicas()]
-        bed.plant(copier, "require_whole", lambda store, *_: store in stores)
-        await bed.fill_log_twice()
-        await bed.shows("snapshots", 3)
-        assert all(each.replica.first_position > 1 for each in bed.replicas())
-
-    run_planted(story)
-
-
 @pytest.mark.rotating
-def test_no_periodic_job_ends_a_node():
+def test_no_periodic_job_ends_a_node(monkeypatch):
+    monkeypatch.setattr("trizone.storagenode.upkeep.compactor.SPARSE_BYTES", 0)
+
     async def story(bed):
         await bed.call("UpdateTable", StreamSpecification={"StreamEnabled": True, "StreamViewType": "KEYS_ONLY"})
         bad = bed.replicas()
@@ -180,14 +169,12 @@ def test_no_periodic_job_ends_a_node():
             Scrub: "check",
             Rewinding: "check",
             Checkpointing: "_check",
-            SnapshotCopier: "_take",
+            Compactor: "_tend",
         }
         await bed.put("second")
         for owner, name in jobs.items():
             bed.plant(owner, name, lambda _, hosted, *__: hosted in bad)
         bed.plant(StreamTrimming, "expire", always)
-        member = bed.cluster.nodes[0]
-        member.node.snapshots.keeper.want(*member.hosted_of(BAD))
         await bed.others_work(11)
         assert {each.work for each in bed.incidents()} == {
             "stream upkeep",

@@ -31,7 +31,7 @@ from trizone.storagenode.state import applying
 from trizone.storagenode.state.applying import WriteBatchBuilder
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.storage.lmdb_store import LmdbStore
-from trizone.storagenode.storage.snapshot_folder import SnapshotFolder
+from trizone.storagenode.transfer.installer import Installer
 
 pytestmark = pytest.mark.extended
 
@@ -304,14 +304,14 @@ def test_an_error_of_raft_stops_the_node_whatever_work_has_met_it():
 
 
 @pytest.mark.rotating
-def test_a_node_starts_although_a_snapshot_cannot_be_unpacked():
+def test_a_node_starts_although_a_lost_store_cannot_be_rebuilt():
     async def story(bed):
         await bed.fill_log_twice()
-        member = bed.cluster.nodes[0]  # it restores snapshots before it serves
+        member = bed.cluster.nodes[0]
         (hosted,) = member.hosted_of(BAD)
         await member.crash()
         member._forget_stores()
-        bed.plant(SnapshotFolder, "read", lambda _, snapshot: snapshot.partition == hosted.partition_id, [member.name])
+        bed.plant(Installer, "_put_in_place", lambda _, fetch, __: fetch.hosted.partition_id == hosted.partition_id)
         member.start()
         await bed.shows("rebuild")
         await bed.call("PutItem", TABLE, Item=item("fine"))  # the killed node had led

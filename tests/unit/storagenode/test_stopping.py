@@ -15,9 +15,14 @@ def node_with_a_failing_sync(error):
     return node
 
 
-@pytest.mark.parametrize("error", [StoreBroken, StoreFull])
-async def test_a_store_whose_last_sync_fails_is_discarded(error):
-    node = node_with_a_failing_sync(error)
+async def test_a_store_without_room_for_its_last_checkpoint_stays_and_the_stop_is_not_clean():
+    node = node_with_a_failing_sync(StoreFull)
+    assert not node.registry.sync()
+    assert len(node.parts.stores.existing()) == 2
+
+
+async def test_a_store_whose_last_sync_fails_is_discarded():
+    node = node_with_a_failing_sync(StoreBroken)
     with pytest.raises(StoreBroken, match="partition 2"):
         node.registry.sync()
     assert node.parts.stores.existing() == [(1, replica_id(1, 1))]

@@ -139,14 +139,6 @@ def uncache(descriptor: int, start: int, end: int) -> None:
         os.posix_fadvise(descriptor, start, end - start, os.POSIX_FADV_DONTNEED)
 
 
-def large_pipe(size: int) -> tuple[int, int]:
-    """A pipe that holds `size` bytes if the system and the user's limit allow it, else the default 64 KiB."""
-    reading, writing = os.pipe()
-    with suppress(OSError, AttributeError):
-        fcntl.fcntl(writing, fcntl.F_SETPIPE_SZ, size)
-    return reading, writing
-
-
 def birth_ns(path: str) -> int:
     """Return when a file was created, or 0 if that is not known. No call of Linux can set this time.
 

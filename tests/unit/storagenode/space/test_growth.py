@@ -23,7 +23,7 @@ class Node:
                 self.sizes[table] += change
                 self.files[table] = max(self.files[table], self.sizes[table])
             stores = [
-                StoreSize(table, table, self.files[table], size, 0, table not in self.unsettled, table == "ledger")
+                StoreSize(table, table, self.files[table], size, table not in self.unsettled, table == "ledger")
                 for table, size in self.sizes.items()
             ]
             self.now += 1
@@ -31,13 +31,13 @@ class Node:
         return self.judge.blamed
 
 
-def test_the_room_is_twice_the_largest_store_and_what_snapshots_owe():
+def test_the_room_is_twice_the_largest_store():
     stores = [
         StoreSize(1, 1, 12 * GB, 10 * GB),
         StoreSize(2, 1, 9 * GB, 9 * GB),
-        StoreSize(3, 2, 9 * MB, 8 * MB, 3 * MB),
+        StoreSize(3, 2, 9 * MB, 8 * MB),
     ]
-    assert budget_of(stores, free=50 * GB, log=0).needed == 20 * GB + 3 * MB
+    assert budget_of(stores, free=50 * GB, log=0).needed == 20 * GB
     assert budget_of(stores, free=25 * GB, log=0).slack > 0 > budget_of(stores, free=24 * GB, log=0).slack
     assert budget_of(stores, free=24 * GB, log=0, keeps_room=False).slack > 0
 

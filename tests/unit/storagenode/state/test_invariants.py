@@ -72,6 +72,6 @@ async def test_children_get_no_incomplete_copy():
 
 async def test_a_parent_keeps_its_rows_until_its_children_are_durable():
     node = LoneNode()
-    release = Release(node.parts, node.assembly.copies, node.snapshots.copier)
+    release = Release(node.parts, node.assembly.copies)
     with pytest.raises(AssertionError, match="only durable copy"):
         await release.shrink_store(node.leader())

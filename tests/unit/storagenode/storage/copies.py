@@ -1,6 +1,7 @@
-"""Fills stores, reads their copies, and makes stores from those."""
+"""Fills stores, and makes stores from their copies."""
 
-from trizone.storagenode.storage.store import SCHEMA, Applied, OperationIdRow, Store, StoreCopy, Stores, WriteBatch
+from tests.support.old_snapshots import data_of, unpack
+from trizone.storagenode.storage.store import SCHEMA, Applied, OperationIdRow, Store, Stores, WriteBatch
 
 PIECE = 10_000
 
@@ -16,21 +17,14 @@ def rows(store: Store) -> tuple[object, ...]:
     return list(store.scan(b"", b"")), store.meta(SCHEMA), list(store.operation_ids()), store.applied()
 
 
-def read_all(copy: StoreCopy) -> bytes:
-    parts = []
-    while piece := copy.read(PIECE):
-        assert len(piece) <= PIECE
-        parts.append(piece)
-    copy.close()
-    return b"".join(parts)
+def copy_of(store: Store, *, packed: bool = False) -> bytes:
+    return data_of(store, packed=packed)[0]
 
 
 def restored(stores: Stores, data: bytes, partition: int = 1, replica: int = 3) -> Store:
     generation = stores.stage(partition, replica)
-    for at in range(0, len(data), PIECE):
-        generation.decode(data[at : at + PIECE])()
+    unpack(generation, data, PIECE)
     store = stores.open(partition, replica)
-    generation.open()
     generation.swap(store)
     generation.discard()
     store.checkpoints.begin(store.applied())()

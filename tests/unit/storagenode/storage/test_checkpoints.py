@@ -19,7 +19,7 @@ from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.migration.node_folder import forget_checkpoints
 from trizone.storagenode.core.identity import accept_loss, start_identity
 from trizone.storagenode.core.store_errors import MapFull
-from trizone.storagenode.storage.checkpoints.schedule import CheckpointStep, Schedule, Unsaved
+from trizone.storagenode.storage.checkpoints.schedule import Schedule, Unsaved
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.store import StoreBroken
 
@@ -73,7 +73,7 @@ def test_a_file_stops_growing_while_its_checkpoints_advance(store):
     assert sizes[-1] < 1.1 * sizes[3]
 
 
-def test_no_write_syncs_for_a_resize_which_waits_for_a_revocation_instead(disk, store):
+def test_no_write_syncs_for_a_resize_which_waits_for_a_current_checkpoint_instead(disk, store):
     environment, checkpoints = store._environment, store.checkpoints
     wanted = 2 * environment.map_bytes
     finish = checkpoints.begin()
@@ -83,20 +83,20 @@ def test_no_write_syncs_for_a_resize_which_waits_for_a_revocation_instead(disk, 
         with patch.object(disk, "before", side_effect=AssertionError):
             overwrite(store, 2)
         assert (checkpoints.delays_resize, environment.map_bytes < wanted) == (True, True)
-        checkpoints.revoke()
+        checkpoints.begin()()
         with patch.object(disk, "before", side_effect=AssertionError):
             overwrite(store, 1)
     assert (checkpoints.delays_resize, environment.map_bytes) == (False, wanted)
 
 
-def test_a_full_map_grows_only_once_the_caller_has_revoked_an_older_checkpoint(disk, store):
+def test_a_full_map_grows_only_once_the_caller_has_replaced_an_older_checkpoint(disk, store):
     store._environment._resize(8 * store.space().file)
     overwrite(store, 1)
     value = bytes(store._environment.map_bytes)
     with patch.object(disk, "before", side_effect=AssertionError), pytest.raises(MapFull):
         put(store, large=value)
     assert (store.checkpoints.is_pinning, store.checkpoints.delays_resize) == (True, True)
-    store.checkpoints.revoke()
+    store.checkpoints.begin()()
     with patch.object(disk, "before", side_effect=AssertionError):
         put(store, large=value)
     assert store.get(b"large") == value
@@ -123,12 +123,12 @@ def test_after_a_failed_sync_no_later_one_counts(disk, store, name):
             again()
 
 
-def test_an_idle_store_is_opened_and_keeps_its_checkpoint_without_a_write(disk, stores, store):
+def test_an_idle_store_is_opened_without_a_sync_of_its_file(disk, stores, store):
     store.close()
     disk.before = Mock()
     with closing(stores.open(1, 1)) as again:
         assert again.checkpoints.is_current
-    assert {call.args[0] for call in disk.before.call_args_list} <= {"sync", "sync_directory"}
+    assert "data.mdb" not in {call.args[1].name for call in disk.before.call_args_list if call.args[0] == "sync"}
 
 
 @pytest.mark.parametrize("damage", ["none", "older record", "older file", "flipped", "empty", "short file", "no file"])
@@ -174,30 +174,32 @@ def test_checkpoints_are_forgotten_once_an_older_release_has_run(stores, store):
 
 
 @pytest.mark.parametrize(
-    ("store", "short", "action"),
+    ("store", "short", "is_due"),
     [
-        (Unsaved(MIB, 0, False, 10, 10), False, CheckpointStep.TAKE),
-        (Unsaved(MIB, 0, False, 10, 10), True, CheckpointStep.TAKE),
-        (Unsaved(MIB, 0, False, 30, 0), False, None),
-        (Unsaved(MIB, 0, False, 60, 0), False, CheckpointStep.TAKE),
-        (Unsaved(MIB, 2 * MIB, True, 5, 0), False, CheckpointStep.REVOKE),
-        (Unsaved(16 * MIB, 5 * MIB, True, 1, 0), False, CheckpointStep.REVOKE),
-        (Unsaved(16 * MIB, 5 * MIB, True, 5, 0), False, CheckpointStep.TAKE),
-        (Unsaved(64 * MIB, 5 * MIB, True, 0.2, 0), False, CheckpointStep.TAKE),
-        (Unsaved(1024 * MIB, 0, False, 2, 0), False, CheckpointStep.TAKE),
-        (Unsaved(256 * MIB, 7 * MIB, True, 30, 0), False, None),
-        (Unsaved(256 * MIB, 9 * MIB, True, 1, 0), False, CheckpointStep.TAKE),
-        (Unsaved(1024 * MIB, MIB, True, 1, 0), True, CheckpointStep.REVOKE),
-        (Unsaved(1024 * MIB, 600 * MIB, True, 1, 0), False, CheckpointStep.REVOKE),
-        (Unsaved(1024 * MIB, MIB, True, 1, 0, delays_resize=True), False, CheckpointStep.REVOKE),
-        (Unsaved(1024 * MIB, 0, False, 2, 0, delays_resize=True), False, CheckpointStep.TAKE),
-        (Unsaved(10240 * MIB, 15 * MIB, True, 30, 0), False, None),
-        (Unsaved(10240 * MIB, 17 * MIB, True, 1, 0), False, CheckpointStep.TAKE),
+        (Unsaved(MIB, 0, 10, 10), False, True),
+        (Unsaved(MIB, 0, 30, 0), False, False),
+        (Unsaved(MIB, 0, 60, 0), False, True),
+        (Unsaved(MIB, 0, 0, 0, is_wanted=True), False, True),
+        (Unsaved(MIB, MIB // 2, 5, 0), False, False),
+        (Unsaved(MIB, MIB // 2, 5, 0), True, True),
+        (Unsaved(MIB, 2 * MIB, 5, 0), False, True),
+        (Unsaved(16 * MIB, 5 * MIB, 1, 0), False, True),
+        (Unsaved(256 * MIB, 7 * MIB, 30, 0), False, False),
+        (Unsaved(256 * MIB, 9 * MIB, 1, 0), False, True),
+        (Unsaved(1024 * MIB, MIB, 1, 0), True, True),
+        (Unsaved(10240 * MIB, 15 * MIB, 30, 0), False, False),
+        (Unsaved(10240 * MIB, 17 * MIB, 1, 0), False, True),
     ],
 )
-def test_what_is_due(store, short, action):
-    store = store._replace(is_large=store.live_bytes >= 32 * MIB)
-    assert Schedule().decide(store, short_of_space=short) is action
+def test_what_is_due(store, short, is_due):
+    assert (Schedule().urgency(store, short_of_space=short) is not None) == is_due
+
+
+def test_a_resting_store_overtakes_busy_ones_in_the_end():
+    def urgency(*store):
+        return Schedule().urgency(Unsaved(*store), short_of_space=False)
+
+    assert urgency(MIB, 0, 10, 10) < urgency(MIB, 4 * MIB, 5, 0) < urgency(MIB, 0, 300, 300)
 
 
 def test_a_record_whose_file_is_gone_is_removed(stores, store):

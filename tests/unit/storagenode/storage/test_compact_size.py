@@ -8,6 +8,7 @@ import pytest
 
 from tests.support.builders.stores import scratch_stores
 from tests.support.damage.pages import Pages
+from tests.support.stored_rows import stored_rows
 from tests.support.tiers import tiered
 from trizone.cluster.lmdb.meta import newest_state
 from trizone.dynamo import codec
@@ -46,9 +47,8 @@ def estimate(store):
 def assert_estimated(store):
     """Compare the estimates of the store and of its compacted copy with the size of the latter."""
     generation = scratch_stores().stage(1, 1)
-    with closing(store.copy(packed=True)) as copy:
-        while data := copy.read(1 << 20):
-            generation.decode(data, 1 << 30)()
+    convert = store.conversion() or list
+    generation.append_rows(convert(sorted(stored_rows(store).items())))
     compacted = generation.open()
     assert [estimate(store), estimate(compacted)] == pytest.approx([compacted.space().file] * 2, rel=0.1)
     generation.discard()

@@ -1,14 +1,17 @@
-"""Copies of stores, and stores made from them, on both kinds of store."""
+"""Stores that are made from the copy of another."""
 
 import threading
+from functools import partial
 from pathlib import Path
 
 import pytest
 
+from tests.support.old_snapshots import unpack
 from tests.support.opaque_rows import opaque_rows  # noqa: F401
-from tests.unit.storagenode.storage.copies import PIECE, fill, read_all, restored, rows
+from tests.unit.storagenode.storage.copies import copy_of, fill, restored, rows
 from tests.unit.storagenode.storage.stores import make_stores
 from trizone.cluster.runtime.imports import without_garbage_collection
+from trizone.migration.old_snapshots import Unpacker
 from trizone.storagenode.storage import lmdb_generation
 from trizone.storagenode.storage.store import (
     Applied,
@@ -27,7 +30,7 @@ def stores(tmp_path: Path) -> Stores:
 def test_a_copy_restores_to_the_same_rows_as_another_replica(stores: Stores) -> None:
     store = stores.open(1, 2)
     fill(store, 0, 500)
-    data = read_all(store.copy())
+    data = copy_of(store)
     copied = restored(stores, data)
     assert rows(copied) == rows(store)
     copied.close()
@@ -38,25 +41,13 @@ def test_a_copy_restores_to_the_same_rows_as_another_replica(stores: Stores) -> 
     assert store.get(b"000500") is None
 
 
-def test_a_copy_is_of_one_moment_whatever_is_written_meanwhile(stores: Stores) -> None:
-    store = stores.open(1, 2)
-    fill(store, 0, 3000)
-    before = rows(store)
-    copy = store.copy()
-    head = copy.read(PIECE)
-    fill(store, 1000, 3000)
-    assert copy.applied == Applied(1, 2, 3, 3000, 5)
-    assert rows(restored(stores, head + read_all(copy))) == before
-
-
 def test_a_restored_store_takes_the_place_of_one_in_use(stores: Stores) -> None:
     store = stores.open(1, 2)
     fill(store, 0, 10)
-    data = read_all(store.copy())
+    data = copy_of(store)
     fill(store, 10, 10)
     generation = stores.stage(1, 2)
-    generation.decode(data)()
-    other = generation.open()
+    other = unpack(generation, data)
     fill(other, 20, 10)
     generation.swap(store)
     generation.discard()
@@ -68,12 +59,12 @@ def test_a_restored_store_takes_the_place_of_one_in_use(stores: Stores) -> None:
     assert rows(stores.open(1, 2)) == expected
 
 
-def test_abandoned_copies_free_their_reader_slots_without_a_garbage_collection(tmp_path: Path) -> None:
+def test_abandoned_pins_free_their_reader_slots_without_a_garbage_collection(tmp_path: Path) -> None:
     store = make_stores(tmp_path).open(1, 2)
     fill(store, 0, 3000)
     with without_garbage_collection():
         for _ in range(200):  # LMDB has 126 slots
-            store.copy().close()
+            store.pin().close()
         assert store.get(b"000001") is not None
     store.close()
 
@@ -81,9 +72,9 @@ def test_abandoned_copies_free_their_reader_slots_without_a_garbage_collection(t
 def test_a_copy_that_is_cut_short_is_refused(stores: Stores) -> None:
     store = stores.open(1, 2)
     fill(store, 0, 100)
-    data = read_all(store.copy())
+    data = copy_of(store)
     generation = stores.stage(1, 9)
-    generation.decode(data[: len(data) // 2 + 3])()
+    generation.write_at(0, data[: len(data) // 2 + 3])
     with pytest.raises(StoreBroken):
         generation.open()
     generation.discard()
@@ -95,27 +86,11 @@ def test_a_store_is_no_copy_of_another_partition(tmp_path: Path) -> None:
     store = stores.open(1, 2)
     fill(store, 0, 10)
     generation = stores.stage(7, 9)
-    generation.decode(read_all(store.copy()))()
+    generation.write_at(0, copy_of(store))
     with pytest.raises(StoreBroken, match="partition 7"):
         generation.open()
     generation.discard()
     assert stores.open(7, 9).applied() == Applied()
-
-
-def test_closing_a_store_ends_its_copies(stores: Stores) -> None:
-    store = stores.open(1, 2)
-    fill(store, 0, 3000)
-    before = threading.active_count()
-    copy = store.copy()
-    copy.read(10)
-    copy.close()
-    copy.close()
-    assert threading.active_count() == before
-    with pytest.raises(StoreError, match="closed"):
-        copy.read(10)
-    store.copy().read(10)
-    store.close()
-    assert threading.active_count() == before
 
 
 def test_space_tells_what_is_free_in_the_file(tmp_path: Path) -> None:
@@ -128,25 +103,25 @@ def test_space_tells_what_is_free_in_the_file(tmp_path: Path) -> None:
     thinned = store.space()
     assert thinned.file >= full.file
     assert thinned.live < full.live / 5
-    data = read_all(store.copy())
+    data = copy_of(store, packed=True)
     store.close()
     assert restored(stores, data, 1, 2).space().file < thinned.file / 5
 
 
-def test_a_copy_learns_that_its_store_was_closed(tmp_path: Path) -> None:
+def test_a_pinned_file_learns_that_its_store_was_closed(tmp_path: Path) -> None:
     store = make_stores(tmp_path).open(1, 2)
     fill(store, 0, 3000)
-    copy = store.copy()
-    copy.read(10)
+    pinned = store.pin()
+    pinned.piece(0)
     store.close()
     with pytest.raises(StoreError, match="closed"):
-        copy.read(10)
+        pinned.piece(1)
 
 
 def test_a_generation_that_is_discarded_during_a_write_leaves_nothing(tmp_path, monkeypatch):
     stores = make_stores(tmp_path)
     fill(store := stores.open(1, 2), 0, 10)
-    data, generation = read_all(store.copy(packed=True)), stores.stage(1, 3)
+    data, generation = copy_of(store, packed=True), stores.stage(1, 3)
     discarding, allocate = threading.Thread(target=generation.discard), lmdb_generation.allocate_lock_file
 
     def allocate_after_discard(*arguments, **options):
@@ -155,7 +130,7 @@ def test_a_generation_that_is_discarded_during_a_write_leaves_nothing(tmp_path, 
         allocate(*arguments, **options)
 
     monkeypatch.setattr(lmdb_generation, "allocate_lock_file", allocate_after_discard)
-    (write := generation.decode(data))()
+    (write := partial(generation.append_rows, Unpacker().rows(data)))()
     discarding.join()
     monkeypatch.undo()
     for late in (write, generation.open):

@@ -8,12 +8,8 @@ from contextlib import ExitStack, closing, suppress
 from random import Random
 
 import pytest
-from msgspec.structs import replace
 
-from tests.support.simulated.machine import SeededRandom
 from tests.support.stored_rows import (
-    KEYS,
-    TABLE,
     TEXT,
     damaged_rows,
     deflated_keys,
@@ -24,15 +20,12 @@ from tests.support.stored_rows import (
 )
 from tests.support.walks import verified
 from tests.unit.storagenode.storage.stores import make_stores
-from trizone.cluster.encryption.envelope import TableCipher
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.dynamo import codec
 from trizone.dynamo.change import encode_change
-from trizone.dynamo.table import DataKey
 from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.storage import deflated_rows, layout
 from trizone.storagenode.storage.deflated_rows import PLAIN_BYTES_MAX, deflate, inflate, is_intact_deflated
-from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
 from trizone.storagenode.storage.formats import StoreUnknown
 from trizone.storagenode.storage.large_stores import LargeStores
 from trizone.storagenode.storage.range_copy import RangeCopy, SourceDamaged, Target
@@ -74,11 +67,10 @@ class Node:
         return store
 
     def restored(self, store):
-        """Return a store that is built from a packed copy."""
+        """Return a store that is built from the rows in the form by which a compact size is estimated."""
         restoration = self.stores.stage(1, 2)
         self._closed.callback(restoration.discard)
-        with closing(store.copy(packed=True)) as copy:
-            restoration.decode(copy.read(1 << 24))()
+        restoration.append_rows((store.conversion() or list)(sorted(stored_rows(store).items())))
         built = restoration.open()
         built.keys = store.keys
         return built
@@ -193,53 +185,13 @@ def test_a_store_does_not_become_small_by_being_deflated(node):
     assert built.is_large
 
 
-def test_a_packed_copy_deflates_older_rows(node, written):
+def test_the_estimate_counts_older_rows_as_deflated(node, written):
     node.deflates, store = False, node.open()
     store.write(written)
     node.deflates = True
     built = node.restored(store)
     assert (deflated_keys(store), deflated_keys(built)) == (set(), SHRINKING)
     assert (plain_rows(built), built.row_sum(), damaged_rows(built)) == (expected(written), store.row_sum(), 0)
-
-
-def test_a_packed_copy_keeps_its_tallies_after_a_rotation_of_keys(node):
-    node.deflates, store = False, node.open()
-    store.write(written := batch(encrypts=True))
-    node.deflates, store.keys.cipher = True, TableCipher({1: bytes(32), 2: b"k" * 32}, SeededRandom(2))
-    built = node.restored(store)
-    assert (deflated_keys(built), plain_rows(built)) == (ITEMS, expected(written))
-
-
-def test_a_packed_copy_opens_with_the_keys_that_it_names_although_the_catalog_has_newer_ones(node):
-    def cipher_of(known):
-        return TableCipher({each.number: bytes([each.number - 1]) * 32 for each in known.data_keys}, SeededRandom(2))
-
-    node.deflates, store = False, node.open()
-    store.write(written := batch(encrypts=True))
-    node.deflates, store.keys = True, ReplicaKeys(cipher_of)
-    store.keys.learn(replace(TABLE, encryption=replace(KEYS, data_keys=(*KEYS.data_keys, DataKey(2, b"newer")))))
-    built = node.restored(store)
-    built.keys = ReplicaKeys(cipher_of)
-    built.keys.learn_stored(built.row(layout.ENCRYPTION_KEY))
-    assert (damaged_rows(built), plain_rows(built)) == (0, expected(written))
-
-
-def test_the_packed_copy_of_a_locked_store_keeps_its_rows(node):
-    node.deflates, store = False, node.open()
-    store.write(written := batch(encrypts=True))
-    node.deflates, store.keys = True, keys(unlocked=False)
-    built = node.restored(store)
-    built.keys = keys()
-    assert (deflated_keys(built), plain_rows(built)) == (set(), expected(written))
-
-
-def test_a_packed_copy_does_not_vouch_for_a_damaged_row(node):
-    node.deflates, store = False, node.open()
-    store.write(batch())
-    overwrite(store, layout.ITEM + b"b", item(b"c"))
-    node.deflates = True
-    with pytest.raises(DAMAGE):
-        node.restored(store).get(b"c")
 
 
 @pytest.mark.parametrize("encrypts", [False, True])

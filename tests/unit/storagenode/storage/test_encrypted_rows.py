@@ -6,6 +6,7 @@ from itertools import product
 import pytest
 
 from tests.support.stored_rows import CIPHER, KEYS, TABLE, keys, overwrite
+from tests.unit.storagenode.storage.copies import copy_of
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.wire.storage_pb2 import Query
 from trizone.dynamo import codec
@@ -68,8 +69,7 @@ def test_callers_see_plain_rows_and_sums_and_a_copy_shows_none(store, encrypts):
     assert (rows(store), store.row_sum(), store.get(b"b")) == (rows(plain), plain.row_sum(), item(b"b", 2))
     for index in (0, 1):
         assert list(store.scan(b"", b"", reverse=True, index=index)) == list(plain.scan(b"", b"", index=index))[::-1]
-    with closing(store.copy()) as copy:
-        data = copy.read(1 << 20)
+    data = copy_of(store)
     assert (SECRET in data, plain.row_sum().to_bytes(16, "little") in data) == (not encrypts, not encrypts)
 
 

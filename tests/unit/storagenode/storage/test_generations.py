@@ -31,14 +31,13 @@ class Killed(BaseException):
 
 
 class Node:
-    """A store with a relied-on checkpoint at position 1, and a new generation at `position`."""
+    """A store with a checkpoint at position 1, and a new generation at `position`."""
 
     def __init__(self, position=2):
         self.folder = scratch_folder()
         self.disk = PowerCutDisk(self.folder / "partitions")
         self.stores = self.new_process()
         self.store = self.stores.open(*IDS)
-        self.store.checkpoints.is_relied_on = True
         fill(self.store, 0, 10)
         self.take_checkpoint()
         self.generation = self.stores.stage(*IDS)

@@ -41,7 +41,7 @@ def count_intact(rows):
 
 
 def read_all(copy):
-    return b"".join(iter(lambda: copy.read(MIB), b""))
+    return b"".join(map(copy.piece, range(copy.pieces)))
 
 
 @contextmanager
@@ -60,8 +60,8 @@ def without_deadlock(copy):
 @pytest.mark.rotating
 def test_the_map_grows_tenfold_with_a_copy_a_scan_and_a_walk_open(store):
     add_mebibytes(store, 8)
-    copy, scan, walk = store.copy(), store.scan(b"", b""), store.begin_walk()
-    copy.read(1)
+    copy, scan, walk = store.pin(), store.scan(b"", b""), store.begin_walk()
+    copy.piece(0)
     next(scan)
     walk_slice = store.walk_slice(walk, 2)
     with without_deadlock(copy):
@@ -85,15 +85,13 @@ def test_growth_waits_for_a_scan_while_the_map_has_room(store):
     assert count_intact(scan) == 7
 
 
-def test_a_copy_survives_while_the_file_triples(store, tmp_path):
+def test_a_copy_survives_while_the_file_triples(store):
     add_mebibytes(store, 30)
-    copy = store.copy()
+    copy = store.pin()
+    before = read_all(copy)
     with without_deadlock(copy):
         add_mebibytes(store, 60)
-    (tmp_path / "copy").mkdir()
-    (tmp_path / "copy/data.mdb").write_bytes(read_all(copy))
-    with closing(LmdbStore(str(tmp_path / "copy"), 1, 3, copied=True, map_bytes=MIB)) as restored:
-        assert count_intact(restored.scan(b"", b"")) == 30
+    assert read_all(copy) == before
 
 
 def test_one_write_may_be_larger_than_the_map(tmp_path):
@@ -105,12 +103,12 @@ def test_one_write_may_be_larger_than_the_map(tmp_path):
 @pytest.mark.parametrize(("items", "error"), [({b"k" * 5000: b"v"}, ValueError), ({b"k": "text"}, TypeError)])
 def test_a_failed_write_does_not_wait_for_a_copy(store, items, error):
     add_mebibytes(store, 8)
-    copy = store.copy()
-    copy.read(1)
+    copy = store.pin()
+    copy.piece(0)
     with without_deadlock(copy), pytest.raises(error):
         write(store, {b"first": b"1", **items})
     assert (store.get(b"first"), store.applied().position) == (None, 8)
-    assert len(read_all(store.copy())) > 8 * MIB
+    assert len(read_all(store.pin())) > 8 * MIB
 
 
 def test_a_store_without_address_space_refuses_writes_and_recovers(store):

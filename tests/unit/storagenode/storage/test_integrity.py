@@ -169,6 +169,6 @@ def test_repeated_kills_cost_only_the_damaged_store(tmp_path):
 @pytest.mark.parametrize("change", WRONG_TRANSACTIONS)
 def test_a_damaged_lock_file_leads_no_transaction_to_a_stale_tree(store, tmp_path, change):
     change_last_transaction(tmp_path / "lock.mdb", change)
-    for use in (READS[0], READS[-1], LmdbStore.copy, lambda store: store.write(batch_at(WRITES + 1))):
+    for use in (READS[0], READS[-1], LmdbStore.pin, lambda store: store.write(batch_at(WRITES + 1))):
         with pytest.raises(StoreBroken, match="last transactions"):
             use(store)

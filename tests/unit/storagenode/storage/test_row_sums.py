@@ -184,17 +184,3 @@ def test_rows_are_checked_by_their_own_checksums() -> None:
         verify_row(layout.ITEM + b"other", stored(b"k", b"{}"))
     with pytest.raises(StoreBroken):
         verify_row(layout.collection_key(b"h" * 16), layout.encode_collection(7)[:-1] + b"\x01")
-
-
-@pytest.mark.parametrize("stores", ["lmdb"], indirect=True)
-def test_a_frozen_walk_outlasts_writes_that_commit_or_abort(store: Store) -> None:
-    write(store, (b"a", b"1"), (b"b", b"2"), (b"c", b"3"))
-    store.persist()
-    before, frozen = store.row_sum(), store.begin_walk(frozen=True)
-    while not frozen.whole:
-        write(store, (b"c", None), (b"d", b"4"))
-        with pytest.raises(ValueError, match="longer"):
-            write(store, (b"long" * 5000, b"5"))
-        store.walk_slice(frozen, 1)()
-        frozen.end()
-    assert frozen.found.sum == before != store.row_sum()

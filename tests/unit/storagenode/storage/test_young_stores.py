@@ -21,7 +21,7 @@ def grow(store):
     put(store, large=None)
 
 
-@pytest.mark.parametrize("move", [grow, lambda store: store.persist(), lambda store: store.copy().close()])
+@pytest.mark.parametrize("move", [grow, lambda store: store.persist(), lambda store: store.pin().close()])
 def test_it_reaches_the_disk_with_all_its_rows(stores, move):
     store = stores.begin(1, 2)
     put(store, a=b"1", b=b"2")

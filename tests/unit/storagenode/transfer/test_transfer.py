@@ -17,12 +17,12 @@ from trizone.dynamo import codec
 from trizone.replication.messages import FIRST_OF_EPOCH, Append, Entry
 from trizone.storagenode.core.load_level import LoadLevel
 from trizone.storagenode.replicas.health import Damage, Found
-from trizone.storagenode.snapshots.leases import LEASE_S
 from trizone.storagenode.storage.lmdb_generation import LmdbGeneration
 from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES, encode_manifest
 from trizone.storagenode.storage.store import WriteBatch
 from trizone.storagenode.transfer.calls import CALL_TIMEOUT_S, METHOD
 from trizone.storagenode.transfer.fetch import FetchOutcome
+from trizone.storagenode.trimming.leases import LEASE_S
 
 SOURCE_NODE, NODE, THIRD_NODE = 1, 2, 3
 LEADER, REPLICA = replica_id(SOURCE_NODE), replica_id(NODE)
@@ -38,8 +38,8 @@ class Side:
         self.hosted = node.leader() if number == SOURCE_NODE else node.follower()
         node.write_log()
         node.tasks.essential(node.flusher.run())
-        self.sender, self.installer, self.pace = node.transfers.sender, node.transfers.installer, node.snapshots.pace
-        self.leases = node.snapshots.trimmer.leases
+        self.sender, self.installer, self.pace = node.transfers.sender, node.transfers.installer, node.assembly.pace
+        self.leases = node.trimming.trimmer.leases
 
     def fill(self, seed=1, items=ITEMS):
         batch, random = WriteBatch(self.hosted.store.applied()), Random(seed)
@@ -263,7 +263,7 @@ async def test_it_ends_on_both_nodes_when_it_is_of_no_use_any_more(change):
 async def test_a_peer_that_does_not_advance_keeps_the_log_only_while_that_has_room(advances, is_urgent):
     source = Side(SOURCE_NODE)
     source.node.tasks.essential(source.sender.run())
-    source.node.snapshots.trimmer.is_urgent = lambda: is_urgent
+    source.node.trimming.trimmer.is_urgent = lambda: is_urgent
     offer = await source.ask(pieces=1)
     for _ in range(20):
         await source.ask(manifest=offer.manifest, file=offer.file, chunk=1, advances=advances)

@@ -69,8 +69,7 @@ async def test_a_replica_may_be_dropped_in_every_step_of_its_repair(at, peers):
 async def test_a_replica_may_be_dropped_while_its_repair_waits_for_its_turn(peers):
     node, hosted = node_with_follower(peers)
     node.tasks.essential(node.flusher.run())
-    assert await node.snapshots.copier.take(hosted)
-    async with node.snapshots.copier.bulk:
+    async with node.parts.replacer.lock:
         node.upkeep.repairs.damaged(hosted, Damage.STORE, "rows are lost")
         await node.run_for(RETRY_INTERVAL_S)
         node.drop(hosted)

@@ -108,11 +108,10 @@ def test_the_risk_is_told_by_names() -> None:
 
 
 def only_copy(data, partition, position):
-    """Give replica 11 a store whose checkpoint is relied on, and return the node's stores."""
+    """Give replica 11 a store with a checkpoint, and return the node's stores."""
     stores = LmdbStores(DISK, f"{data}/partitions", f"{data}/trash", lambda: 0.0)
     with closing(stores.open(partition, 11)) as store:
         store.write(WriteBatch(Applied(position, 4)))
-        store.checkpoints.is_relied_on = True
         store.checkpoints.begin(store.applied())()
     return stores
 

@@ -1,20 +1,20 @@
 """The rules that all replacements of a store share."""
 
 import asyncio
-from contextlib import closing
 
 import pytest
 
 from tests.support.builders.node import LoneNode, receive
 from tests.support.samples.partition import leader_with_an_item
 from tests.support.simulated.virtual_time import in_virtual_time
+from tests.support.stored_rows import stored_rows
 from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.replacer import Replacement, has_room
 from trizone.storagenode.replicas.replacing.state import StoreState
 from trizone.storagenode.storage.store import Staged
 
 IDLE = StoreState()
-FETCHING = IDLE.wait_for(Cause.PEER)
+FETCHING = IDLE.fetching(is_fetching=True)
 RECORDED = FETCHING.begin(Cause.PEER).record()
 INVALID = {
     "two builds": lambda: IDLE.begin(Cause.REPAIR).begin(Cause.COMPACTION),
@@ -25,8 +25,8 @@ INVALID = {
     "an installation without a record": lambda: FETCHING.begin(Cause.PEER).swap(Cause.PEER),
     "a record of an overtaken build": lambda: FETCHING.begin(Cause.PEER).swap(Cause.CHILD).record(),
     "a child after the record": lambda: RECORDED.swap(Cause.CHILD),
-    "the end of a fetch during its installation": lambda: RECORDED.stop_waiting(Cause.PEER),
-    "a fetch beside a postponed restore": lambda: IDLE.wait_for(Cause.POSTPONED).wait_for(Cause.PEER),
+    "the end of a fetch during its installation": lambda: RECORDED.fetching(is_fetching=False),
+    "two fetches": lambda: FETCHING.fetching(is_fetching=True),
     "an end without a beginning": IDLE.end,
 }
 
@@ -49,8 +49,7 @@ def start_copy(node, hosted, cause, build_s=0):
     async def build():
         stores, ids = node.parts.stores, (hosted.partition_id, hosted.replica.replica)
         generation = stores.stage(*ids)
-        with closing(hosted.store.copy()) as copy:
-            generation.decode(copy.read(1 << 20))()
+        generation.append_rows(sorted(stored_rows(hosted.store).items()))
         await asyncio.sleep(build_s)
         return Staged(generation, generation.open())
 
@@ -93,7 +92,7 @@ async def test_the_last_check_sees_what_happened_during_the_build(cause, event, 
         (200, ""),
         (201, "ENCRYPTION"),
         (601, "PEER COMPACTION ENCRYPTION CHILD"),
-        (1201, "POSTPONED PEER COMPACTION ENCRYPTION CHILD"),
+        (1201, "PEER COMPACTION ENCRYPTION CHILD"),
     ],
 )
 async def test_causes_take_their_share_of_the_reserve(size, refused):

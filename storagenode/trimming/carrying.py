@@ -1,7 +1,7 @@
 """Writes a stuck replica's entries again at the end of the node's log, so that it does not pin the log of all.
 
-The log is trimmed from its start, and only where snapshots or checkpoints cover it (`trimming.py`). A replica is
-*stuck* if it can take neither: it has no usable store, as when that refuses even unapplied entries, or its copies fail.
+The log is trimmed from its start, and only where checkpoints cover it (`rules.py`). A replica is *stuck* if it
+has no usable store, as when that refuses even unapplied entries, or if its checkpoints fail.
 All entries that it needs are *carried* forward in one frame, which a crash leaves either whole or not at all.
 No later record is written before that frame, so it must fit on the disk for certain.
 """
@@ -16,8 +16,8 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.states import StorePurpose
-from trizone.storagenode.snapshots.trimming import first_needed
 from trizone.storagenode.state.commands.encrypted import may_show_items
+from trizone.storagenode.trimming.rules import first_needed
 
 CARRIED_BYTES_MAX: Final = 64 << 20
 FREED_PER_BYTE: Final = 2
@@ -27,7 +27,7 @@ RETRY_GROWTH: Final = 9 / 8
 
 
 class EntryCarrier:
-    """Carries the entries of a node's stuck replicas. `keeper.py` calls it while the log is over half full."""
+    """Carries the entries of a node's stuck replicas. `trimming.py` calls it while the log is over half full."""
 
     def __init__(self, parts: NodeParts, trim: Callable[[], None]) -> None:
         self._parts = parts
@@ -98,5 +98,7 @@ class EntryCarrier:
 
 def _is_stuck(hosted: HostedReplica) -> bool:
     checkpoints = hosted.store.checkpoints
-    is_failing = hosted.errors.is_failing(ReplicaWork.SNAPSHOT) or (checkpoints is not None and checkpoints.has_failed)
-    return not hosted.replica.log_only and (is_failing or not hosted.allows(StorePurpose.SNAPSHOT))
+    is_failing = hosted.errors.is_failing(ReplicaWork.CHECKPOINT) or (
+        checkpoints is not None and checkpoints.has_failed
+    )
+    return not hosted.replica.log_only and (is_failing or not hosted.allows(StorePurpose.RELEASE))

@@ -1,6 +1,6 @@
 """Has the leaders of large stores tell their followers which entries the slowest replica lacks.
 
-Followers keep those entries too (`trimming`), so whichever replica leads next can catch up one that was away. A small
+Followers keep those entries too (`rules.py`), so whichever replica leads next can catch up one that was away. A small
 store is rebuilt quickly, and costs nothing here.
 """
 
@@ -15,7 +15,7 @@ INTERVAL_S: Final = 2.0
 
 
 class SlowestReplicas:
-    """Runs a loop while the node leads any large store. The loop of `keeper` may wait for a copy for hours."""
+    """Runs a loop while the node leads any large store."""
 
     def __init__(self, parts: NodeParts) -> None:
         self._clock = parts.clock

@@ -1,6 +1,6 @@
-"""Trims the node's log: deletes the oldest segments once nothing needs them, by the rules in `trimming`.
+"""Trims the node's log: deletes the oldest segments once nothing needs them, by the rules in `rules.py`.
 
-`keeper` calls it periodically and after each snapshot. Its `leases` keep the entries that follow a file while a
+`trimming.py` calls it periodically and after releases. Its `leases` keep the entries that follow a file while a
 peer fetches it. The flusher does the deletion, between two flushes.
 
 The fuller the log, the less is kept. `KEEP_FOR_ALL` and `KEEP_FOR_LIVE` are the shares of its bound up to which entries
@@ -16,10 +16,9 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.peers import is_live
 from trizone.storagenode.replicas.states import StorePurpose
-from trizone.storagenode.snapshots.leases import LogLeases
-from trizone.storagenode.snapshots.trimming import KEEP_FOR_ALL, KEEP_FOR_LIVE, SegmentAges, adapted_bound, first_needed
 from trizone.storagenode.space.growth import COPIES
-from trizone.storagenode.storage.custody import is_relied_on
+from trizone.storagenode.trimming.leases import LogLeases
+from trizone.storagenode.trimming.rules import KEEP_FOR_ALL, KEEP_FOR_LIVE, SegmentAges, adapted_bound, first_needed
 
 URGENT_LOG_SHARE: Final = 1.5
 """Of its part of the disk (`space/growth.py`), which is half of what the disk can spare."""
@@ -51,15 +50,12 @@ class LogTrimmer:
         """Record which segments are full and what log replicas no longer need, then trim."""
         self._ages.observe(self._log.oldest_segment, self._log.current_segment, self._clock.boottime())
         if self._log.size > DEFAULT_LOG_BYTES_MAX // 4 or self._space.log_bound > DEFAULT_LOG_BYTES_MAX:
-            stored = {
-                hosted: hosted.store.space().live for hosted in self._replicas if hosted.allows(StorePurpose.SNAPSHOT)
-            }
-            large = [stored.pop(hosted) for hosted in list(stored) if is_relied_on(hosted.store)]
-            largest = max(large, default=0)  # only its rebuild or compaction needs a long log
-            space = self._space
-            needed = max(space.budget.needed, COPIES * max(largest, *stored.values(), 0))  # the budget may be old
+            # Only a rebuild needs a long log, and that of the largest store needs the longest.
+            stores = [hosted.store for hosted in self._replicas if hosted.allows(StorePurpose.RELEASE)]
+            largest, space = max((each.space().live for each in stores), default=0), self._space
+            needed = max(space.budget.needed, COPIES * largest)  # the budget may be old
             spare = space.free + space.trash_bytes - self._settings.disk_reserve_bytes - needed
-            self._adapt_bound(space.log_bound, sum(stored.values()) + largest, spare)
+            self._adapt_bound(space.log_bound, largest, spare)
         self._release_log_replica_entries()
         self.trim()
 
@@ -78,7 +74,7 @@ class LogTrimmer:
         return self._ages.oldest_full_after(since, self._log.current_segment)
 
     def is_urgent(self) -> bool:
-        """Return whether the log is so large that snapshots and trimming take priority."""
+        """Return whether the log is so large that the work which holds it up takes priority."""
         return self.fullness() > KEEP_FOR_LIVE
 
     def fullness(self) -> float:
@@ -129,7 +125,7 @@ class LogTrimmer:
     def _release_log_replica_entries(self) -> None:
         """Let log replicas trim the entries that every live full replica has, which are those up to `replica.held`.
 
-        A log replica has no store to take a snapshot of, so it appends only the log record of a snapshot.
+        A log replica has no store, so it records a base that only its peers have.
         """
         log = self._log
         for hosted in self._replicas:

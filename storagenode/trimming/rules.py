@@ -1,10 +1,10 @@
-"""Decides which log segments must be kept, and which snapshots would free them. Pure.
+"""Decides which log segments must be kept. Pure.
 
-All partitions of a node share one log, which is deleted from its start in whole files, the segments. `trimmer` and
-`keeper` act on these rules.
+All partitions of a node share one log, which is deleted from its start in whole files, the segments. `trimmer.py`
+acts on these rules.
 
 A segment may be trimmed when all its entries are:
-- applied, and covered by a local snapshot or by a checkpoint that is relied on (`storage/custody.py`);
+- applied, and covered by their store's checkpoint (`releasing.py`);
 - matched by the followers. Under half the log's bound all followers count, above half only live ones, and above three
   quarters none, so lagging followers get a snapshot;
 - older than `log_keep_seconds`, within which a retried write is answered from its entry, unless the log is above three
@@ -13,16 +13,11 @@ A segment may be trimmed when all its entries are:
 The followers of a large store learn from their leader what the others lack (`slowest`), and obey all three rules. Other
 followers skip the second. While a log replica stands in for a silent one, every full replica keeps all its entries, up
 to half the log's bound.
-
-A snapshot is taken when it frees more log than it costs. Each byte of the log pays for snapshots only once, so they add
-a constant to the bytes written for each byte put, whatever the size and number of the partitions. The log then stays
-about as large as the stores, and its bound grows with them.
 """
 
-from collections.abc import Callable, Mapping, Sequence
-from typing import Final, NamedTuple
+from collections.abc import Callable
+from typing import Final
 
-from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.storage.custody import Custody
 
@@ -33,18 +28,7 @@ KEEP_FOR_LIVE: Final = 3 / 4
 _ABSENT_NODE: Final = 0
 """No node has this id, so it is never live."""
 BOUND_PER_STORED_BYTE: Final = 3
-"""Half of the bound, where snapshots are taken at any cost, is then well above the size at which they pay."""
-SNAPSHOT_OVERHEAD_BYTES: Final = 256 << 10
-"""What a snapshot's files and syncs cost, in bytes written."""
-RESTING_SHARE: Final = 1 / 8
-"""The share of its cost that the snapshot of a resting replica must free. It may well be that replica's last one."""
-
-
-class Pin(NamedTuple):
-    """The oldest segment that a replica needs for lack of a newer snapshot, and the cost of one; `inf`: it can't."""
-
-    segment: int
-    cost: float
+"""Times the largest store. Half of the bound then outlasts the rebuild of a replica under heavy writes."""
 
 
 class SegmentAges:
@@ -106,50 +90,11 @@ def _kept_for(hosted: HostedReplica, lacked: int) -> int:
     return lacked - 1 if lacked <= hosted.replica.last_position else lacked
 
 
-def log_outgrew_store(hosted: HostedReplica, logged: int, min_bytes: int) -> bool:
-    """Return whether the bytes `logged` since the last snapshot exceed both `min_bytes` and the size of the store."""
-    return logged > min_bytes and hosted.partition.applied.position > 0 and logged > hosted.store.space().live
-
-
-def snapshot_cost(live_bytes: int, *, rests: bool) -> float:
-    """Return the bytes of log that the snapshot of a store must free."""
-    return (live_bytes + SNAPSHOT_OVERHEAD_BYTES) * (RESTING_SHARE if rests else 1)
-
-
-def worth_releasing(pins: Sequence[Pin], end: int, offsets: Mapping[int, int], min_bytes: int) -> int:
-    """Return how many of the sorted pins, from the first on, free at least their cost and `min_bytes` by snapshots.
-
-    Segments from `end` on cannot be trimmed yet. Those before the first pin do not count, even if a follower keeps
-    them, because they have paid for earlier snapshots. `offsets` has the log's bytes before each segment.
-    """
-    count, cost = 0, 0.0
-    for number, pin in enumerate(pins, 1):
-        cost += pin.cost
-        until = min(pins[number].segment, end) if number < len(pins) else end
-        if offsets[until] - offsets[pins[count].segment] >= max(cost, min_bytes):
-            count, cost = number, 0.0
-    return count
-
-
 def adapted_bound(least: int, before: int, *, log_bytes: int, stored_bytes: int, free_bytes: int) -> int:
-    """Return the log's bound for stores of this size, within the space that the log has or could get.
+    """Return the log's bound beside a largest store of this size, within the space that the log has or could get.
 
     While there is space, it falls from `before` only as the log does, so deleting a large table does not stop writes.
     `free_bytes` is negative if the log must give space back.
     """
     wanted = max(BOUND_PER_STORED_BYTE * stored_bytes, min(before, log_bytes * 3 // 2))
     return max(least, min(wanted, log_bytes + free_bytes))
-
-
-def pinning(replicas: list[HostedReplica], log: NodeLog) -> list[HostedReplica]:
-    """Return the replicas whose snapshots would free the oldest full segment that any of `replicas` needs.
-
-    They are those whose log since their last snapshot starts in that segment, and is at least partly applied.
-    """
-    by_segment: dict[int, list[HostedReplica]] = {}
-    for hosted in replicas:
-        covered = log.snapshot_position(hosted.partition_id)
-        segment = log.segment_needed(hosted.partition_id, covered + 1)
-        if segment is not None and segment < log.current_segment and hosted.partition.applied.position > covered:
-            by_segment.setdefault(segment, []).append(hosted)
-    return by_segment[min(by_segment)] if by_segment else []

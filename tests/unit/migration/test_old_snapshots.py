@@ -1,17 +1,21 @@
-"""Copies that hold only a store's rows."""
+"""The packed snapshots of release 0.7.0 and older, which hold only a store's rows."""
 
+import struct
 from base64 import b64encode
+from compression import zstd
 from dataclasses import replace
 from random import Random
 
+import msgspec
 import pytest
 
 from tests.support.opaque_rows import opaque_rows  # noqa: F401
-from tests.unit.storagenode.storage.copies import fill, read_all, restored, rows
+from tests.support.stored_rows import stored_rows
+from tests.unit.storagenode.storage.copies import copy_of, restored, rows
 from tests.unit.storagenode.storage.stores import make_stores
 from trizone.migration.old_snapshots import Unpacker
 from trizone.storagenode.storage.snapshot_manifest import Manifest, decode_manifest, encode_manifest
-from trizone.storagenode.storage.store import Applied, ReadInterrupted, StoreBroken, WriteBatch
+from trizone.storagenode.storage.store import Applied, StoreBroken, WriteBatch
 
 
 @pytest.fixture
@@ -26,41 +30,18 @@ def filled(stores, value, count=600):
     return store
 
 
-VALUES = {
-    "text": (lambda random: random.randbytes(500).hex().encode(), 1.0, 1.05),
-    "binary": (lambda random: b'{"B":"%s"}' % b64encode(random.randbytes(1000)), 1.0, 1.1),
-    "zeros": (lambda _: b'{"B":"%s"}' % b64encode(bytes(1000)), 0.66, 0.72),
-    "seemingly binary": (lambda random: b'{"B' + random.randbytes(997), 1.0, 1.05),
-}
-
-
-@pytest.mark.parametrize("kind", VALUES)
-def test_a_copy_is_about_as_large_as_its_items_and_restores_to_a_smaller_store(stores, kind):
-    value, least, most = VALUES[kind]
-    store = filled(stores, value)
-    copy = store.copy(packed=True)
-    data = read_all(copy)
-    assert least < len(data) / 600_000 < most
-    assert 0.99 * len(data) < copy.row_bytes < 2 * len(data)
-    copied = restored(stores, data)
+def test_compressed_blocks_restore_to_the_same_rows_in_a_smaller_store(stores):
+    store = filled(stores, lambda random: b'{"B":"%s"}' % b64encode(random.randbytes(300) + bytes(700)))
+    block = msgspec.msgpack.encode(sorted(stored_rows(store).items()))
+    frame = zstd.compress(block).ljust(len(block) // 2 + 1, b"\0")
+    copied = restored(stores, b"TzR\x01" + struct.pack("<II", len(frame), len(block)) + frame + bytes(8))
     assert (rows(copied), copied.row_sum()) == (rows(store), store.row_sum())
     assert copied.space().live < 0.8 * store.space().live
 
 
-def test_a_copy_is_of_one_moment_and_ends_with_its_store(stores):
-    store = stores.open(1, 2)
-    fill(store, 0, 3000)
-    before, copy, unfinished = rows(store), store.copy(packed=True), store.copy(packed=True)
-    fill(store, 1000, 3000)
-    assert rows(restored(stores, read_all(copy))) == before
-    store.close()
-    with pytest.raises(ReadInterrupted):
-        unfinished.read(1)
-
-
 @pytest.mark.parametrize("size", [1, 7, 5000])
 def test_pieces_may_end_anywhere(stores, size):
-    data = read_all(filled(stores, lambda random: random.randbytes(9), 70).copy(packed=True))
+    data = copy_of(filled(stores, lambda random: random.randbytes(9), 70), packed=True)
     unpacker = Unpacker()
     found = [row for at in range(0, len(data), size) for row in unpacker.rows(data[at : at + size])]
     assert unpacker.is_complete
@@ -85,9 +66,16 @@ def twice(data):
     ],
 )
 def test_a_malformed_copy_is_refused(stores, harm, cause):
-    data = read_all(filled(stores, lambda random: random.randbytes(9), 70).copy(packed=True))
+    data = copy_of(filled(stores, lambda random: random.randbytes(9), 70), packed=True)
     with pytest.raises(StoreBroken, match=cause):
         restored(stores, harm(data))
+
+
+def test_a_manifest_with_any_changed_byte_is_refused():
+    data = encode_manifest(Manifest(1, 2, 3, 4, 5, b"members", 10, (7,), row_bytes=20))
+    for at in range(4, len(data)):
+        assert decode_manifest(data[:at] + bytes([data[at] ^ 16]) + data[at + 1 :]) is None
+        assert decode_manifest(data[:at]) is None
 
 
 @pytest.mark.parametrize("encrypted", [False, True])

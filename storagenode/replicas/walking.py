@@ -2,7 +2,7 @@
 
 A *walk* (`RowWalk`) reads the rows in slices, in a worker thread, while the store is still written. It checks and
 sums them, and `require_intact` then compares that sum with the store's own. A walk is `whole` once it has seen the last
-row, and `void` if it cannot go on, as when the store was replaced. Snapshots, repairs and the scrub use it.
+row, and `void` if it cannot go on, as when the store was replaced. Transfers, repairs and the scrub use it.
 """
 
 from collections.abc import AsyncIterator, Awaitable, Callable

@@ -1,4 +1,4 @@
-"""Snapshots and rebuilding, in virtual time on simulated disks: what bounds the log, and what brings replicas back."""
+"""Trimming and rebuilding, in virtual time on simulated disks: what bounds the log, and what brings replicas back."""
 
 import asyncio
 import errno
@@ -9,7 +9,7 @@ import orjson
 import pytest
 
 from tests.simulation.harness import snapshot_cluster
-from tests.simulation.harness.replicas import MANY, follower, installed, leader, replica
+from tests.simulation.harness.replicas import MANY, damage_checkpoint, follower, installed, leader, replica
 from tests.simulation.harness.snapshot_cluster import SnapshotCluster
 from tests.support.tiers import tiered
 from tests.support.waiting import until
@@ -22,7 +22,6 @@ pytestmark = pytest.mark.extended
 
 KEPT_SECONDS = 4.0
 run = partial(snapshot_cluster.run, large_store_bytes=DEFAULT_LARGE_STORE_BYTES)
-"""Large stores keep no snapshots."""
 
 
 def log_size(made: SnapshotCluster, name: str) -> int:
@@ -32,7 +31,7 @@ def log_size(made: SnapshotCluster, name: str) -> int:
 
 
 @pytest.mark.rotating_repeats
-def test_a_follower_that_was_away_for_long_is_rebuilt_from_a_snapshot() -> None:
+def test_a_follower_that_was_away_for_long_is_rebuilt_from_a_peers_file() -> None:
     async def story(made: SnapshotCluster) -> None:
         await made.start()
         await made.write(50)
@@ -68,7 +67,7 @@ def test_a_follower_that_was_away_for_a_moment_catches_up_from_the_log() -> None
     run(2, story)
 
 
-def test_after_a_power_cut_the_state_comes_from_the_own_snapshot_and_log() -> None:
+def test_after_a_power_cut_the_state_comes_from_the_own_checkpoint_and_log() -> None:
     async def story(made: SnapshotCluster) -> None:
         await made.start()
         await made.write(MANY)
@@ -77,7 +76,6 @@ def test_after_a_power_cut_the_state_comes_from_the_own_snapshot_and_log() -> No
         first = replica(made, away).replica.first_position
         assert first > 1
         await made.node(away).crash(power_lost=True)
-        made.node(away)._forget_stores()
         made.node(away).start()
         await made.settle()
         assert installed(made, away) == 0
@@ -95,7 +93,6 @@ def test_when_all_lose_power_at_once_nothing_acknowledged_is_missing() -> None:
         await made.rest()
         for member in made.cluster.nodes:
             await member.crash(power_lost=True)
-            member._forget_stores()
         made.cluster.start()
         await made.settle()
         made.check()
@@ -106,22 +103,20 @@ def test_when_all_lose_power_at_once_nothing_acknowledged_is_missing() -> None:
 
 
 async def restart_without_state(made: SnapshotCluster) -> str:
-    """A follower keeps its trimmed log, but loses its store and its snapshot. Returns its name."""
+    """A follower keeps its trimmed log, but loses its store. Returns its name."""
     await made.start()
     await made.write(MANY)
     await made.rest()
     member = made.node(follower(made))
     await member.crash(power_lost=True)
     member._forget_stores()
-    (name,) = [name for name in member.disk.list("data/snapshots") if name.endswith(".data")]
-    member.disk.flip_bit(f"data/snapshots/{name}", 5000, 3)
     member.start()
     assert await until(lambda: member.node is not None and bool(member.node.address), 5.0)
     return member.name
 
 
 @pytest.mark.rotating
-def test_a_damaged_snapshot_is_found_and_the_state_comes_from_the_leader() -> None:
+def test_the_state_of_a_lost_store_comes_from_the_leader() -> None:
     async def story(made: SnapshotCluster) -> None:
         away = await restart_without_state(made)
         await made.settle()
@@ -129,7 +124,7 @@ def test_a_damaged_snapshot_is_found_and_the_state_comes_from_the_leader() -> No
         made.check()
         await made.check_items()
 
-    run(5, story, expected_errors=("is of no use", "has lost its state"))
+    run(5, story, expected_errors=("has lost its state",))
 
 
 async def damage_a_follower(made: SnapshotCluster, fault=Damage.STORE) -> str:
@@ -137,6 +132,7 @@ async def damage_a_follower(made: SnapshotCluster, fault=Damage.STORE) -> str:
     await made.write(MANY)
     await made.rest()
     hosted = replica(made, name := follower(made))
+    await damage_checkpoint(hosted)
     hosted.events.damaged(hosted, fault, "a bit flipped")
     return name
 
@@ -163,11 +159,11 @@ def test_a_store_that_cannot_be_renamed_leaves_no_replica_without_state(monkeypa
         await made.check_items()
 
     monkeypatch.setattr(Generations, "choose", failing)
-    run(5, story, expected_errors=("the rename failed", "is of no use", "has lost its state", "a bit flipped"))
+    run(5, story, expected_errors=("the rename failed", "has lost its state", "a bit flipped"))
 
 
-def test_while_a_state_is_made_of_the_log_because_its_snapshot_is_damaged_the_log_stays() -> None:
-    """The log says that the snapshot covers its beginning, and there is no snapshot any more."""
+def test_while_a_state_is_made_of_the_log_because_its_store_is_lost_the_log_stays() -> None:
+    """The log says that a checkpoint covers its beginning, and that checkpoint is gone."""
 
     async def story(made: SnapshotCluster) -> None:
         await made.start()
@@ -176,13 +172,10 @@ def test_while_a_state_is_made_of_the_log_because_its_snapshot_is_damaged_the_lo
         member = made.node(away)
         node = member.node
         assert node is not None
-        assert await until(lambda: node.snapshots.copier.taken > 0, 10.0)
+        assert await until(lambda: node.log.snapshot_position(replica(made, away).partition_id), 10.0)
         assert replica(made, away).replica.first_position == 1
         await member.crash(power_lost=True)
         member._forget_stores()
-        for name in member.disk.list("data/snapshots"):
-            if name.endswith(".data"):
-                member.disk.flip_bit(f"data/snapshots/{name}", 5000, 3)
         for other in made.cluster.nodes:
             if other is not member:
                 made.cluster.network.cut(away, other.name)
@@ -198,7 +191,7 @@ def test_while_a_state_is_made_of_the_log_because_its_snapshot_is_damaged_the_lo
         made.check()
         await made.check_items()
 
-    run(15, story, log_keep_seconds=KEPT_SECONDS, expected_errors=("is of no use",))
+    run(15, story, log_keep_seconds=KEPT_SECONDS)
 
 
 @pytest.mark.rotating
@@ -219,8 +212,7 @@ def test_the_log_stays_within_its_bound_though_idle_partitions_pin_it() -> None:
         await made.settle()
         made.check()
 
-    # Alone, the one that is written would never be larger than its own log: only the bound asks for snapshots.
-    run(6, story, partitions=3, snapshot_log_bytes=1 << 30, log_bytes_max=bound)
+    run(6, story, partitions=3, log_bytes_max=bound)
 
 
 @pytest.mark.rotating
@@ -286,7 +278,7 @@ def test_a_retry_whose_answer_was_trimmed_is_told_so_and_not_done_again() -> Non
 @pytest.mark.rotating_repeats
 @pytest.mark.parametrize("seed", tiered(range(100, 102), slow=range(102, 108), soak=range(1000, 1100)))
 def test_crashes_at_any_moment_lose_nothing(seed: int) -> None:
-    """Nodes die and lose power in the middle of whatever their disks do, while snapshots are taken, logs trimmed and
+    """Nodes die and lose power in the middle of whatever their disks do, while checkpoints are taken, logs trimmed and
     followers rebuilt all the time."""
     run_crashes(seed)
 
@@ -312,7 +304,7 @@ def run_crashes(seed: int) -> None:
         await made.settle()
         made.check()
         await made.check_items()
-        assert any(member.disk.list("data/snapshots") for member in made.cluster.nodes)
+        assert any(replica(made, member.name).replica.first_position > 1 for member in made.cluster.nodes)
 
     run(seed, story, log_bytes_max=1 << 20)
 
