@@ -23,6 +23,7 @@ from tests.support.unlifted import unlifted
 from tests.support.waiting import until
 from trizone.cluster.runtime.files import replace_file
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.stop_files import CRASH_FILE
 from trizone.storagenode.transfer.fetch import Fetch
 
@@ -47,7 +48,7 @@ class Story:
     is_unlifted: bool = False
     """Whether the catalog is below the floor at first, so that the logs are whole."""
     is_new: bool = False
-    """Whether the table is still empty, and its stores have no checkpoints."""
+    """Whether the table is still empty, and its stores take no checkpoints until `faults` is closed."""
     errors: tuple[str, ...] = ()
     """Texts of the errors that the event plants."""
     withholds_copies: bool = False
@@ -140,6 +141,8 @@ class Scene:
         """Fill a table until all logs are trimmed, unless the story begins earlier."""
         if story.is_unlifted:
             self.below_floor.enter_context(unlifted())
+        if story.is_new:
+            self.faults.enter_context(patch.object(Checkpoints, "may_begin", False))
         await self.world.start()
         if not story.is_new:
             await self.world.write(KEYS, keys=KEYS)

@@ -229,11 +229,10 @@ async def failed_first_sync(scene: Scene) -> None:
         await _fail_sync(scene, "data.mdb", member)
         await scene.restart(member)
 
-    failing = asyncio.ensure_future(scene.on_each(fail_and_die))
-    scene.faults.callback(failing.cancel)
     await _write_ahead(scene, KEYS)
     scene.writes = False
-    await failing
+    scene.faults.close()
+    await scene.on_each(fail_and_die)
     await scene.world.settle()
     await scene.world.write(3 * KEYS, keys=1, at_once=1)  # most of the first pages stay in use
     await scene.wait_for_all(scene.has_one_copy)
