@@ -85,6 +85,8 @@ class Assembly:
         self.pace = _copy_pace(parts, self.trimming.trimmer.is_urgent)
         self.transfers = Transfers(parts, self.pace, self.trimming.trimmer)
         self.copies = LiveCopies(parts, self.pace)
+        beat_soon = self.replication.elections.beat_soon
+        self.splits = Splits(parts, self.copies, lambda: self.registry, beat_soon)
         shard_seconds = settings.stream_shard_seconds
         rollover = ShardRollover(clock, parts.replicas.__iter__, shard_seconds, settings.stream_retention)
         self.upkeep = NodeUpkeep(
@@ -93,6 +95,7 @@ class Assembly:
             self.pace,
             self.transfers,
             self.copies,
+            self.splits.participants,
             self.calls,
             seams.disk,
             seams.checkpoints,
@@ -105,8 +108,6 @@ class Assembly:
         self.impairment = Impairment(parts, seams.disk, meter, self.report_soon)
         blame = self.impairment.blame
         self.feeds = Feeds(parts, self.calls, self.report_soon, scratch, blame, self.upkeep.stale_items, rollover)
-        beat_soon = self.replication.elections.beat_soon
-        self.splits = Splits(parts, self.copies, lambda: self.registry, beat_soon)
         self.encrypting = Encrypting(parts, self.copies)
         self.loops += [
             self.encrypting.run,

@@ -143,6 +143,7 @@ class Replicas:
             hosted.lifecycle.lose_state()
         elif hosted.replica.lacks_state and is_young and is_lost:
             _log.info("partition %d gets its first state from its parent or its leader", found.partition)
+            health = WHOLE if health.trusts_own_files else health  # the store that had these faults is gone
         elif hosted.replica.lacks_state:
             _log.error(
                 "partition %d has lost its state, and its log begins at %d: it waits for another replica's snapshot, "

@@ -30,6 +30,7 @@ from trizone.storagenode.replicas.replacing.live_copy import Destination, LiveCo
 from trizone.storagenode.replicas.replacing.replacer import HalfReplaced, Replacement
 from trizone.storagenode.state.lineage import Birth, SealCommand, birth_batch
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.custody import base_position
 from trizone.storagenode.storage.store import Staged
 
 INHERITED: Final = frozenset(layout.VERSIONS) - {layout.CHANGE}
@@ -51,10 +52,16 @@ def plan_of(seal: SealCommand, replica: int) -> SplitPlan | None:
 
 
 def awaits_first_state(child: HostedReplica, seal: SealCommand) -> bool:
-    """Whether the child has no state, and the state at the seal would continue its log."""
-    replica = child.replica
-    at_seal = replica.wanted_snapshot == seal.position == replica.first_position - 1
-    return at_seal and replica.lacks_state and not child.health.is_damaged
+    """Return whether the state at the seal would continue the child's log, and it has no other to go on from.
+
+    That includes a child that is damaged before its first checkpoint, since no verification can repair it.
+    """
+    replica, store = child.replica, child.store
+    if replica.first_position - 1 != seal.position:
+        return False
+    if child.health.is_damaged:
+        return child.health.trusts_own_files and not (replica.log_only or store.is_stand_in or base_position(store))
+    return replica.lacks_state and replica.wanted_snapshot == seal.position
 
 
 class Children:

@@ -59,7 +59,11 @@ class Participants:
         if hosted in self._running and self._running[hosted].is_needed_by_children:
             return True
         is_fetching = hosted.lifecycle.store_state.is_fetching  # a child's download that has begun goes on
-        return not is_fetching and any(each.will_endow(hosted) for each in self._running.values())
+        return not is_fetching and self.will_endow(hosted)
+
+    def will_endow(self, child: HostedReplica) -> bool:
+        """Whether this is a child that is about to get its state from its parent on this node."""
+        return any(each.will_endow(child) for each in self._running.values())
 
     async def serve(self, message: bytes) -> bytes:
         """Answer a leader's Peer/Split call."""

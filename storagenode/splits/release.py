@@ -52,6 +52,8 @@ class Release:
         for _ in range(round(CHECKPOINT_TIMEOUT_S / POLL_INTERVAL_S)):
             if all(each.dropped or is_settled(each.store) for each in replicas):
                 return True
+            if any(each.needs_repair for each in replicas):  # a child may need its parent's rows again
+                return False
             await asyncio.sleep(POLL_INTERVAL_S)
         return False
 

@@ -1,5 +1,7 @@
 """Rebuilds a damaged replica from its checkpoint and its log, from its whole log, or from another replica.
 
+A split's child that has no checkpoint yet is left to its parent on this node, which gives it its first state again.
+
 A repair starts when a read, the scrub or the log reports damage, and retries in the background until the replica is
 rebuilt or dropped. `replicas.health` defines the states that it goes through.
 
@@ -27,6 +29,7 @@ from trizone.storagenode.replicas.replacing.replacer import HalfReplaced, Replac
 from trizone.storagenode.replicas.replacing.sources import choose_sources
 from trizone.storagenode.replicas.replacing.state import StorePhase
 from trizone.storagenode.replicas.walking import RowsDamaged, require_whole
+from trizone.storagenode.splits.participants import Participants
 from trizone.storagenode.storage.store import Staged, StoreError
 from trizone.storagenode.transfer.fetch import FetchOutcome
 from trizone.storagenode.transfer.installer import Installer
@@ -59,7 +62,7 @@ _log = logging.getLogger(__name__)
 class Repairs:
     """Runs the repairs of a node's replicas, at most one per replica. `repaired` counts the finished ones."""
 
-    def __init__(self, parts: NodeParts, pace: Pace, installer: Installer) -> None:
+    def __init__(self, parts: NodeParts, pace: Pace, installer: Installer, parents: Participants) -> None:
         self._tasks = parts.tasks
         self._log = parts.log
         self._reader = parts.reader
@@ -68,7 +71,7 @@ class Repairs:
         self._stores = parts.stores
         self._space, self._pace = parts.space, pace
         self._replacer = parts.replacer
-        self._installer = installer
+        self._installer, self._parents = installer, parents
         self._executor = parts.executor
         self._replicas, self._topology = parts.replicas, parts.topology
         self._reopening = Reopening(parts, pace)
@@ -136,7 +139,7 @@ class Repairs:
                     await self._reopening.attempt(hosted)
                     if is_check and not hosted.needs_repair:  # nothing was damaged
                         return
-                    if not await self._rebuild_locally(hosted):
+                    if not (await self._rebuild_locally(hosted) or self._parents.will_endow(hosted)):
                         pause_s = await self._rebuild_from_peer(hosted, pause_s)
                 except (OSError, StoreError) as error:
                     if not is_out_of_space(error):

@@ -8,6 +8,7 @@ from trizone.cluster.runtime.pace import Pace
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.live_copy import LiveCopies
+from trizone.storagenode.splits.participants import Participants
 from trizone.storagenode.storage.checkpoints.schedule import Schedule
 from trizone.storagenode.transfer.transfers import Transfers
 from trizone.storagenode.trimming.trimmer import LogTrimmer
@@ -39,12 +40,13 @@ class NodeUpkeep:
         pace: Pace,
         transfers: Transfers,
         copies: LiveCopies,
+        participants: Participants,
         calls: Executor,
         disk: Disk,
         schedule: Schedule,
         before_write: Callable[[HostedReplica, int], None],
     ) -> None:
-        self.repairs = Repairs(parts, pace, transfers.installer)
+        self.repairs = Repairs(parts, pace, transfers.installer, participants)
         self.scrub = Scrub(parts, self.repairs, disk)
         self.compactor = Compactor(parts, copies)
         self.settling = TransactionResolver(parts, calls)

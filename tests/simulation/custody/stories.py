@@ -33,6 +33,7 @@ from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.checkpoints.record import read_record, remove_record, write_record
 from trizone.storagenode.storage.lmdb_environment import Environment
 from trizone.storagenode.storage.lmdb_store import LmdbStore
+from trizone.storagenode.upkeep.repair import Repairs
 from trizone.storagenode.upkeep.unsafe_recovery import StoppedNode
 
 READER_TABLE = 128
@@ -435,6 +436,61 @@ async def split_with_late_children(scene: Scene) -> None:
     await split(scene)
 
 
+def _children(member) -> list:
+    return [each for each in member.hosted_of(TABLE) if each.partition.lineage.birth is not None]
+
+
+def _suspect(member, hosted) -> None:
+    member.process.call(hosted.events.damaged, hosted, Damage.ROW, "a bit flipped")
+
+
+async def _suspect_rows(scene: Scene) -> None:
+    for member in scene.nodes:
+        for child in _children(member):
+            _suspect(member, child)
+
+
+async def _fail_writes(scene: Scene) -> None:
+    """The next write to each child's store fails."""
+    children = [child for member in scene.nodes for child in _children(member)]
+    transact, left = Environment._transact, {each.store._environment for each in children}
+
+    def fails_once(environment: Environment, change):
+        if environment in left:
+            left.remove(environment)
+            raise StoreBroken("Input/output error")
+        return transact(environment, change)
+
+    with patch.object(Environment, "_transact", fails_once):
+        writing = asyncio.ensure_future(_write_ahead(scene, KEYS))
+        scene.faults.callback(writing.cancel)
+        await scene.wait(lambda: not left)
+
+
+def damaged_children(damage, *, is_killed: bool = False):
+    """All children are damaged before their first checkpoints, so only their parents have the rows."""
+
+    async def event(scene: Scene) -> None:
+        parents = [scene.replica(each) for each in scene.nodes]
+        late = scene.faults.enter_context(ExitStack())
+        late.enter_context(patch.object(Checkpoints, "may_begin", False))
+        hopeless = scene.faults.enter_context(patch.object(Repairs, "_declare_beyond_repair"))
+        await order_split(scene.cluster, "split", parents[0].table_id, parent := parents[0].partition_id, b"")
+        await scene.wait_for_all(lambda each: len(_children(each)) == 2)
+        await _write_ahead(scene)
+        await damage(scene)
+        if is_killed:
+            await scene.wait_for_all(lambda each: len(each.node.parts.health_file.saved) == 2)
+            await scene.on_each(scene.restart)
+        late.close()
+        await scene.wait_for_all(lambda each: not each.node.hosted(parent), 60.0)
+        await scene.wait_for_all(has_one_generation)
+        await scene.wait_for_all(scene.has_one_copy)
+        assert not hopeless.called
+
+    return event
+
+
 async def kill_of_a_dropped_parent(scene: Scene) -> None:
     """The parent has its drop order, the children have no checkpoints, and its own is from before its seal."""
     parents = [scene.replica(each) for each in scene.nodes]
@@ -626,6 +682,9 @@ LARGE_STORIES = {
     "full disk between the renames": Story(failed_choice("rename", "partitions.next/*", errno.ENOSPC)),
     "split": Story(split, _DEFLATED, withholds_copies=True),
     "late children": Story(split_with_late_children, _DEFLATED, withholds_copies=True),
+    "suspected children": Story(damaged_children(_suspect_rows), withholds_copies=True),
+    "failed writes of children": Story(damaged_children(_fail_writes), withholds_copies=True),
+    "kill of suspected children": Story(damaged_children(_suspect_rows, is_killed=True), withholds_copies=True),
     "kill of a dropped parent": Story(kill_of_a_dropped_parent, withholds_copies=True),
     "encryption": Story(encryption, _DEFLATED),
     "other threshold": Story(other_threshold),
