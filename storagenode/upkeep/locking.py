@@ -54,7 +54,6 @@ class Locking:
         self._woken = asyncio.Event()
         self._ask_at: dict[HostedReplica, float] = {}  # when each locked leader next tries to hand over
         self._turns: dict[HostedReplica, PageLatch] = {}  # the locked replicas, from the one that has waited longest
-        self._broken: set[HostedReplica] = set()  # whose replay has failed since they last served
         self._is_fetching = False
         self._deferred: dict[HostedReplica, int] = {}  # bytes, when they were last counted
         self._left_by_fetch: dict[HostedReplica, int] = {}  # the deferred bytes that remained after the last fetch
@@ -106,7 +105,6 @@ class Locking:
         self._turns = {each: self._turns.get(each) or PageLatch() for each in locked}
         self._ask_at = {each: self._ask_at[each] for each in locked if each in self._ask_at}
         self._left_by_fetch = {each: self._left_by_fetch[each] for each in locked if each in self._left_by_fetch}
-        self._broken.intersection_update(locked)
         pause, until = IDLE_INTERVAL_S, self._clock.boottime() + STEP_SECONDS
         for hosted in locked:
             record = hosted.store.keys.record
@@ -142,11 +140,9 @@ class Locking:
             self._space.write_failed(error)
             return CHECK_SECONDS
         except DAMAGE as error:
-            # No verification decrypts deferred rows. So if the replay fails again after a repair, the replica's
-            # checkpoint has the flaw too, and DIVERGED makes the next repair use a peer's file.
-            reason = f"its deferred entries cannot be applied ({error})"
-            hosted.events.damaged(hosted, Damage.DIVERGED if hosted in self._broken else Damage.STORE, reason)
-            self._broken.add(hosted)
+            # No verification decrypts deferred rows, so the checkpoint may have the flaw too. The replay then fails
+            # again, and after such a relapse the repair asks the peers first (`reopening.py`).
+            hosted.events.damaged(hosted, Damage.STORE, f"its deferred entries cannot be applied ({error})")
             return CHECK_SECONDS
         except Exception as error:
             hosted.contain(ReplicaWork.APPLYING, error, machine.applying_at)

@@ -2,6 +2,7 @@
 
 import asyncio
 import errno
+from collections import Counter
 from contextlib import ExitStack, closing
 from copy import deepcopy
 from functools import partial
@@ -19,6 +20,7 @@ from tests.simulation.unforeseen.planted import always, planted
 from tests.support.damage.pages import put_back
 from tests.support.old_snapshots import as_former_record, keep_snapshot, snapshot_of
 from tests.support.simulated.machine import true_time
+from tests.support.simulated.process import current_process
 from trizone.cluster.catalog.recoveries import AHEAD
 from trizone.cluster.catalog.topology import PartitionState
 from trizone.cluster.settings import DEFAULT_LARGE_STORE_BYTES
@@ -28,11 +30,13 @@ from trizone.storagenode.replicas import last_copies
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.splits.release import Release
 from trizone.storagenode.state.applying import WriteBatchBuilder
+from trizone.storagenode.state.locked import LockedMachine
 from trizone.storagenode.storage import stop_files
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.checkpoints.record import read_record, remove_record, write_record
 from trizone.storagenode.storage.lmdb_environment import Environment
 from trizone.storagenode.storage.lmdb_store import LmdbStore
+from trizone.storagenode.transfer.fetch import Fetch
 from trizone.storagenode.upkeep.repair import Repairs
 from trizone.storagenode.upkeep.unsafe_recovery import StoppedNode
 
@@ -260,6 +264,29 @@ async def halt(scene: Scene) -> None:
     await asyncio.sleep(3.0)
     scene.faults.close()
     await scene.on_each(scene.restart)
+    await _advances(scene)
+
+
+async def failed_replays(scene: Scene) -> None:
+    """Each node fails twice to apply the entries that it has deferred, although nothing is wrong with them."""
+    replay_some, failures = LockedMachine.replay_some, Counter()
+
+    def fails_twice(machine: LockedMachine) -> bool:
+        failures[name := current_process().name] += 1
+        if failures[name] <= 2:
+            raise StoreBroken("Input/output error")
+        return replay_some(machine)
+
+    await _write_ahead(scene)
+    scene.faults.enter_context(planted(WriteBatchBuilder, "add", always))
+    await scene.wait_for_all(lambda each: scene.replica(each).is_halted)
+    await scene.wait_for_all(lambda each: scene.replica(each).store.checkpoints.is_current, 120.0)
+    scene.faults.close()
+    scene.faults.enter_context(patch.object(LockedMachine, "replay_some", fails_twice))
+    scene.may_fetch = set(scene.nodes)  # from one that is through
+    with patch.object(Fetch, "sources", lambda _: []):
+        await scene.on_each(scene.restart)
+        await scene.wait_for_all(lambda each: failures[each.name] >= 2)
     await _advances(scene)
 
 
@@ -667,6 +694,7 @@ LARGE_STORIES = {
     "zeroed lock file": Story(zeroed_lock_file(0)),
     "zeroed table of readers": Story(zeroed_lock_file(READER_TABLE)),
     "halt": Story(halt, errors=("PlantedError",)),
+    "failed replays": Story(failed_replays, errors=("PlantedError",)),
     "suspected damage": Story(suspected_damage),
     "real damage": Story(real_damage),
     "real damage with whole logs": Story(real_damage_with_whole_logs, is_unlifted=True),
