@@ -45,6 +45,8 @@ class FetchOutcome(Enum):
     """The source would supply one only if no other does."""
     DAMAGED = auto()
     """The file arrived as it was sent, but its pages or rows are damaged."""
+    PREMATURE = auto()
+    """The file is of a split's parent that has released its rows, and a child on this node still needs them."""
     UNANSWERED = auto()
     NO_SPACE = auto()
     FAILED = auto()

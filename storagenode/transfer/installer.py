@@ -11,7 +11,6 @@ chooses it, records it in the log, and swaps it in. The replica's former store s
 import asyncio
 import logging
 from collections.abc import Callable
-from functools import partial
 from typing import Final
 
 from trizone.cluster.runtime.pace import Pace
@@ -20,10 +19,12 @@ from trizone.dynamo.backoff import Backoff
 from trizone.storagenode.core.store_errors import StoreError, is_out_of_space
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.incidents import ReplicaWork
+from trizone.storagenode.replicas.last_copies import is_only_base
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.replacer import HalfReplaced, Replacement
 from trizone.storagenode.replicas.walking import RowsDamaged
+from trizone.storagenode.state.lineage import Lineage, load_lineage
 from trizone.storagenode.storage.store import Staged
 from trizone.storagenode.transfer.calls import SourceCalls
 from trizone.storagenode.transfer.download import Download
@@ -87,7 +88,8 @@ class Installer:
         backoff = Backoff(RETRY_INTERVAL_S, RETRY_INTERVAL_MAX_S)
         try:
             while fetch.sources() and not fetch.is_superseded:
-                must_back_off = await self._attempt(fetch) or fetch.outcome is FetchOutcome.DAMAGED
+                must_back_off = await self._attempt(fetch)
+                must_back_off |= fetch.outcome in (FetchOutcome.DAMAGED, FetchOutcome.PREMATURE)
                 if must_back_off or fetch.sources():  # the next append may bring the source back
                     await self._pause(fetch, backoff.next() if must_back_off else POLL_INTERVAL_S)
         finally:
@@ -201,6 +203,9 @@ class Installer:
             self.installed += 1
             _log.info("partition %d is at position %d by a snapshot", hosted.partition_id, position)
 
+        def is_needed() -> bool:
+            return is_wanted(hosted, position) and not self._is_premature(hosted, lineage)
+
         async def build() -> Staged:
             return Staged(download.generation, store)
 
@@ -210,6 +215,19 @@ class Installer:
                 raise RowsDamaged("its source does not confirm the rows, and the keys to verify them here are missing")
         except _Unwanted:
             return False
-        is_needed = partial(is_wanted, hosted, position)
+        lineage = Lineage() if store.applied().items else load_lineage(store)  # a released store has no items
         replacement = Replacement(Cause.PEER, build, is_needed, manifest=download.manifest, on_resumed=count)
-        return await self._parts.replacer.replace(hosted, replacement)
+        if await self._parts.replacer.replace(hosted, replacement):
+            return True
+        if not hosted.dropped and self._is_premature(hosted, lineage):
+            fetch.outcome = FetchOutcome.PREMATURE
+        return False
+
+    def _is_premature(self, hosted: HostedReplica, lineage: Lineage) -> bool:
+        """Return whether a file of this lineage lacks rows that a child here has only in this replica's own files.
+
+        The file's source has durable children, from which that child can fetch its state meanwhile.
+        """
+        if not lineage.released_at or lineage.seal is None or lineage.seal.founder(hosted.replica.replica) is None:
+            return False
+        return is_only_base(hosted, filter(None, map(self._parts.replicas.get, lineage.seal.split.children)))

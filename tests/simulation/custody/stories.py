@@ -16,7 +16,7 @@ from tests.simulation.harness.cluster import CLUSTER_ID
 from tests.simulation.harness.compactions import compact, has_one_generation, prepare_compaction
 from tests.simulation.harness.snapshot_cluster import TABLE
 from tests.simulation.harness.stores import first_item_keys, note_damage
-from tests.simulation.unforeseen.planted import always, planted
+from tests.simulation.unforeseen.planted import PlantedError, always, planted
 from tests.support.damage.pages import put_back
 from tests.support.old_snapshots import as_former_record, keep_snapshot, snapshot_of
 from tests.support.simulated.machine import true_time
@@ -28,6 +28,7 @@ from trizone.storagenode.core.identity import accept_loss
 from trizone.storagenode.core.store_errors import StoreBroken, StoreFull
 from trizone.storagenode.replicas import last_copies
 from trizone.storagenode.replicas.health import Damage
+from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.splits.release import Release
 from trizone.storagenode.state.applying import WriteBatchBuilder
 from trizone.storagenode.state.locked import LockedMachine
@@ -518,21 +519,72 @@ def damaged_children(damage, *, is_killed: bool = False):
     return event
 
 
-async def kill_of_a_dropped_parent(scene: Scene) -> None:
-    """The parent has its drop order, the children have no checkpoints, and its own is from before its seal."""
-    parents = [scene.replica(each) for each in scene.nodes]
+async def relapse_of_a_parent(scene: Scene) -> None:
+    """A parent is doubted twice, and so asks its peers. They have released the rows that its children still need."""
+    member, parents = _followers(scene)[0], [scene.replica(each) for each in scene.nodes]
+    parent, may_begin = scene.replica(member), Checkpoints.may_begin.fget
+    is_late = property(lambda each: may_begin(each) and not each._folder.path.startswith(f"{member.folder}/"))
     late = scene.faults.enter_context(ExitStack())
+    late.enter_context(patch.object(Checkpoints, "may_begin", is_late))
+    scene.may_fetch = {member}
+    await order_split(scene.cluster, "split", parent.table_id, parent.partition_id, b"")
+    await scene.wait(lambda: all(each.partition.lineage.released_at for each in parents if each is not parent), 60.0)
+    for repairs in (1, 2):
+        await scene.wait(lambda: parent.partition.split is not None and parent.health.serves)
+        _suspect(member, parent)
+        await scene.wait(lambda repairs=repairs: member.node.upkeep.repairs.repaired == repairs)
+    assert member.node.transfers.installer.fetched_bytes
+    late.close()
+    await scene.wait(lambda: all(each.dropped for each in parents), 60.0)
+    await scene.wait_for_all(scene.has_one_copy)
+
+
+async def _order_early_drop(scene: Scene, late: ExitStack) -> int:
+    """Split, and return the parent once it has its drop order. No checkpoint is taken until `late` ends."""
+    parents = [scene.replica(each) for each in scene.nodes]
     late.enter_context(patch.object(Checkpoints, "may_begin", False))
     late.enter_context(patch.object(Release, "is_complete", return_value=True))  # a former member is not asked
     await order_split(scene.cluster, "split", parents[0].table_id, parent := parents[0].partition_id, b"")
     await scene.wait_for_all(lambda each: each.node.topology.partition(parent).state is PartitionState.DROPPED, 60.0)
     await asyncio.sleep(1.0)  # the nodes save that catalog
     scene.faults.enter_context(patch.object(last_copies, "ASK_INTERVAL_S", 0.02))  # its drop outruns its election
-    await scene.on_each(scene.restart)
-    late.close()
+    return parent
+
+
+async def _goes_on_without(scene: Scene, parent: int) -> None:
     await scene.wait_for_all(lambda each: not each.node.hosted(parent), 60.0)
     await scene.trim()
     await scene.wait_for_all(scene.has_one_copy)
+
+
+async def kill_of_a_dropped_parent(scene: Scene) -> None:
+    """The parent has its drop order, the children have no checkpoints, and its own is from before its seal."""
+    parent = await _order_early_drop(scene, late := scene.faults.enter_context(ExitStack()))
+    await scene.on_each(scene.restart)
+    late.close()
+    await _goes_on_without(scene, parent)
+
+
+def halt_of_a_dropped_parent(*, is_sealed: bool):
+    """The parent has its drop order, and halts with its seal applied or deferred. The children have no checkpoints."""
+
+    async def event(scene: Scene) -> None:
+        parent = await _order_early_drop(scene, late := scene.faults.enter_context(ExitStack()))
+        if is_sealed:
+            for member in scene.nodes:
+                member.process.call(member.node.hosted(parent).contain, ReplicaWork.APPLYING, PlantedError())
+        else:
+            late.enter_context(planted(WriteBatchBuilder, "add", always))
+            await scene.on_each(scene.restart)
+        await scene.wait_for_all(lambda each: each.node.hosted(parent) is None or each.node.hosted(parent).is_halted)
+        await asyncio.sleep(3.0)  # the drop is considered many times
+        assert all(each.node.hosted(parent) for each in scene.nodes), "a halted parent is dropped"
+        assert all((each.node.hosted(parent).partition.split is not None) == is_sealed for each in scene.nodes)
+        late.close()
+        await scene.on_each(scene.restart)
+        await _goes_on_without(scene, parent)
+
+    return event
 
 
 async def encryption(scene: Scene) -> None:
@@ -676,6 +728,7 @@ async def forced_recovery(scene: Scene) -> None:
 
 _SMALL_MAP = {"FIRST_MAP_BYTES": 32 << 10}
 _DEFLATED = {"compress_large_stores": True}
+_HALTING = {"errors": ("PlantedError",), "withholds_copies": True}
 LARGE_STORIES = {
     "the lift": Story(the_lift, is_unlifted=True),
     "before the lift": Story(before_the_lift, is_unlifted=True),
@@ -714,6 +767,9 @@ LARGE_STORIES = {
     "failed writes of children": Story(damaged_children(_fail_writes), withholds_copies=True),
     "kill of suspected children": Story(damaged_children(_suspect_rows, is_killed=True), withholds_copies=True),
     "kill of a dropped parent": Story(kill_of_a_dropped_parent, withholds_copies=True),
+    "halt of a dropped parent": Story(halt_of_a_dropped_parent(is_sealed=True), **_HALTING),
+    "halt of a dropped parent before its seal": Story(halt_of_a_dropped_parent(is_sealed=False), **_HALTING),
+    "relapse of a parent": Story(relapse_of_a_parent),
     "encryption": Story(encryption, _DEFLATED),
     "other threshold": Story(other_threshold),
     "peer's copy": Story(peers_copy),

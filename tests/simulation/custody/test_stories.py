@@ -20,6 +20,7 @@ MILDER = (
     "growing map",
     "kill before the choice",
     "late children",
+    "halt of a dropped parent",
     "suspected children",
     "failed sync of a new generation",
     "upgrade after a kill",

@@ -17,6 +17,7 @@ from trizone.storagenode.storage.checkpoints.record import remove_record
 from trizone.storagenode.storage.custody import Custody
 from trizone.storagenode.storage.generations import Generations
 from trizone.storagenode.storage.lmdb_generation import LmdbGeneration
+from trizone.storagenode.transfer.installer import Installer
 from trizone.storagenode.trimming.releasing import LogReleases
 from trizone.storagenode.upkeep.checkpointing import Checkpointing
 from trizone.storagenode.upkeep.reopening import Reopening
@@ -198,7 +199,19 @@ add(
     "a parent that has returned to before its seal is dropped",
     "kill of a dropped parent",
     NO_CHECKPOINT,
-    edited(LastCopies, "_backs_children", "return not hosted.health.serves and any(has_no_base)", "return False"),
+    edited(LastCopies, "_backs_children", "seal is None and hosted.may_serve", "seal is None"),
+)
+add(
+    "a parent whose seal is only deferred is dropped",
+    "halt of a dropped parent before its seal",
+    "a halted parent is dropped",
+    edited(LastCopies, "_backs_children", "is_only_base(hosted, children)", "not hosted.health.serves"),
+)
+add(
+    "a doubted parent installs a released file",
+    "relapse of a parent",
+    NO_CHECKPOINT,
+    replaced(Installer, "_is_premature", lambda *_: False),
 )
 add(
     "the old store goes before the log records a peer's copy",
