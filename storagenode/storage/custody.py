@@ -91,7 +91,11 @@ class Custody:
             is_only_copy = has_lost_writes and not self._stores.exists(*choice.ids)
             return is_only_copy or log_continues(found, choice.position, choice.epoch)
 
-        self._stores.adopt(is_continued)
+        def is_needed(choice: Choice) -> bool:
+            """Return whether the log has recorded this state, so that it need not continue an older one."""
+            return logged[choice.partition].snapshot_position >= choice.position
+
+        self._stores.adopt(is_continued, is_needed)
 
     def is_kept(self, ids: Ids) -> bool:
         """Return whether the store has a checkpoint, or a damaged record and no other base. Raises OSError."""

@@ -11,6 +11,9 @@ it moves the former generation to `partitions.staged` and the chosen one into it
 that is durable, the log must not be released beyond the entry in the name.
 """
 
+import errno
+import logging
+import re
 import threading
 from collections.abc import Callable
 from contextlib import suppress
@@ -19,12 +22,16 @@ from operator import attrgetter
 from typing import NamedTuple
 
 from trizone.cluster.runtime.disk import Disk
+from trizone.storagenode.storage.checkpoints.record import fits_record
 from trizone.storagenode.storage.store_folder import StoreFolder
 from trizone.storagenode.storage.trash import Trash
 from trizone.storagenode.storage.write_batch import Applied
 
 type Ids = tuple[int, int]
 """The ids of a partition and of its replica on this node."""
+type Judge = Callable[[Choice], bool]
+
+_log = logging.getLogger(__name__)
 
 
 class Choice(NamedTuple):
@@ -35,11 +42,6 @@ class Choice(NamedTuple):
     position: int
     epoch: int
     serial: int
-
-    @classmethod
-    def decode(cls, name: str) -> Choice:
-        """Parse a folder's name."""
-        return cls._make(int(part, 16) for part in name.split("-"))
 
     @property
     def ids(self) -> Ids:
@@ -73,8 +75,18 @@ class Generations:
 
     def choices(self) -> list[Choice]:
         """Return the chosen generations on the disk, the latest first."""
-        names = self._disk.list(self._next) if self._disk.exists(self._next) else []
-        return sorted(map(Choice.decode, names), key=attrgetter("serial"), reverse=True)
+        choices = map(Choice._make, self._numbered(self._next, len(Choice._fields)))
+        return sorted(choices, key=attrgetter("serial"), reverse=True)
+
+    def settled(self) -> list[Ids]:
+        """Return the replicas that have a folder of their own."""
+        return [(partition, replica) for partition, replica in self._numbered(self._directory, 2)]
+
+    def _numbered(self, place: str, numbers: int) -> list[list[int]]:
+        """Parse the names in a folder that consist of so many numbers. Others, such as `.DS_Store`, are left alone."""
+        names = self._disk.list(place) if self._disk.exists(place) else []
+        ours = filter(re.compile("-".join(["[0-9a-f]{16}"] * numbers)).fullmatch, names)
+        return [[int(part, 16) for part in name.split("-")] for name in ours]
 
     # --- the steps of one generation ---
 
@@ -159,24 +171,46 @@ class Generations:
                     self._disk.sync_directory(place)
             self._disk.remove_tree(self._staging)
 
-    def adopt(self, is_continued: Callable[[Choice], bool], trash: Trash) -> None:
+    def adopt(self, is_continued: Judge, is_needed: Judge, trash: Trash) -> None:
         """Settle the last generation of each replica that an earlier process has chosen, and that its log continues.
 
         The others are deleted. They go to the trash if their replica has no other store.
+
+        The former generation is deleted only if the new one fits the record of its checkpoint. Otherwise one of the two
+        goes to the trash: the new one, unless it `is_needed` because the log may no longer continue the former one.
         """
         adopted: set[Ids] = set()
         for choice in self.choices():
             ids, folder = choice.ids, StoreFolder(f"{self._next}/{_name(*choice)}")
             self._disk.make_directory(self._staging)
-            if ids not in adopted and is_continued(choice):
-                adopted.add(ids)
-                self.succeed(ids, folder)
-                self.fall_back(ids)
-            elif self._disk.exists(self.settled_path(ids)):
-                self._unused.append(folder)
-            else:
-                trash.put(folder.path)
+            has_former = self._disk.exists(self.settled_path(ids))
+            if ids in adopted or not is_continued(choice):
+                _log.info("partition %d does not use the new store in %s, which was not in force", ids[0], folder.path)
+                if has_former:
+                    self._unused.append(folder)
+                else:
+                    trash.put(folder.path)
+                continue
+            if has_former and not self._is_intact(folder):
+                if not is_needed(choice):
+                    _log.warning("partition %d keeps its former store, since %s is damaged", ids[0], folder.path)
+                    trash.put(folder.path)
+                    continue
+                _log.warning("the former store of partition %d goes to the trash: its new one is damaged", ids[0])
+                trash.put(self.settled_path(ids))
+            _log.info("partition %d goes on with its new store, from position %d", ids[0], choice.position)
+            adopted.add(ids)
+            self.succeed(ids, folder)
+            self.fall_back(ids)
         self.delete_unused()
+
+    def _is_intact(self, folder: StoreFolder) -> bool:
+        try:
+            return fits_record(self._disk, folder.path)
+        except OSError as error:
+            if error.errno != errno.EIO:
+                raise
+            return False
 
     # --- unused generations ---
 

@@ -24,7 +24,7 @@ from trizone.storagenode.storage.checkpoints.record import (
     roll_back,
     uncache_store,
 )
-from trizone.storagenode.storage.generations import Choice, Generations
+from trizone.storagenode.storage.generations import Generations, Judge
 from trizone.storagenode.storage.large_stores import LargeStores
 from trizone.storagenode.storage.lmdb_generation import LmdbGeneration
 from trizone.storagenode.storage.lmdb_store import LmdbStore
@@ -106,11 +106,8 @@ class LmdbStores:
 
     def existing(self) -> list[tuple[int, int]]:
         """(partition, replica) of every store that is there, or has begun."""
-        found = {*self._begun.slots, *(choice.ids for choice in self._generations.choices())}
-        for name in self._disk.list(self._directory) if self._disk.exists(self._directory) else ():
-            partition, _, replica = name.partition("-")
-            found.add((int(partition, 16), int(replica, 16)))
-        return sorted(found)
+        chosen = (choice.ids for choice in self._generations.choices())
+        return sorted({*self._begun.slots, *chosen, *self._generations.settled()})
 
     def stage(self, partition: int, replica: int) -> LmdbGeneration:
         """Begin a new generation, outside the replica's folder, which a drop may remove meanwhile."""
@@ -122,9 +119,9 @@ class LmdbStores:
 
         return LmdbGeneration(self._disk, self._generations, (partition, replica), open_store)
 
-    def adopt(self, is_continued: Callable[[Choice], bool]) -> None:
+    def adopt(self, is_continued: Judge, is_needed: Judge = lambda _: True) -> None:
         """Settle the generations that an earlier process has chosen, if the log continues them."""
-        self._generations.adopt(is_continued, self._trash)
+        self._generations.adopt(is_continued, is_needed, self._trash)
 
     @property
     def has_unused(self) -> bool:

@@ -14,7 +14,7 @@ from trizone.storagenode.core.store_errors import ReadInterrupted, StoreBroken, 
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.checkpoints.record import CheckpointKind
 from trizone.storagenode.storage.encrypted_rows import ItemPage, ReplicaKeys
-from trizone.storagenode.storage.generations import Choice
+from trizone.storagenode.storage.generations import Judge
 from trizone.storagenode.storage.large_stores import LargeStores
 from trizone.storagenode.storage.paging.lookups import StorePages
 from trizone.storagenode.storage.row_sums import RowWalk
@@ -302,8 +302,11 @@ class Stores(Protocol):
         """Begin a new generation for a replica, which need not exist yet and may have others. Raises OSError."""
         ...
 
-    def adopt(self, is_continued: Callable[[Choice], bool]) -> None:
-        """Settle the generations that an earlier process has chosen, if the log continues them. Raises OSError."""
+    def adopt(self, is_continued: Judge, is_needed: Judge = ...) -> None:
+        """Settle the generations that an earlier process has chosen, if the log continues them. Raises OSError.
+
+        One with a damaged checkpoint gives way to the former generation, unless it `is_needed`.
+        """
         ...
 
     @property

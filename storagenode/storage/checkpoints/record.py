@@ -89,19 +89,31 @@ def roll_back(disk: Disk, folder: str) -> bool:
 
     Nothing is synced: the record stays, so the next power cut leads here again.
     """
-    if not disk.exists(path := f"{folder}/{DATA_FILE}"):
+    if (meta_page := _recorded_meta(disk, folder)) is None:
         return False
+    with closing(disk.open(f"{folder}/{DATA_FILE}")) as data:
+        write_metas(data, meta_page)
+    return True
+
+
+def fits_record(disk: Disk, folder: str) -> bool:
+    """Return whether a closed store has a valid record, which belongs to its file."""
+    return _recorded_meta(disk, folder) is not None
+
+
+def _recorded_meta(disk: Disk, folder: str) -> bytes | None:
+    if not disk.exists(path := f"{folder}/{DATA_FILE}"):
+        return None
     with closing(disk.open(path)) as data:
         try:
             content = layout.unchecked(read_record(disk, folder) or b"")  # verifies and strips the CRC
             meta = decode_meta(meta_page := content[_HEADER.size :])
         except StoreBroken, PageFault:
-            return False
+            return None
         version, size, roots = _HEADER.unpack_from(content)
         if version not in (_FORMER_VERSION, _VERSION) or data.size() < size or crc32(read_roots(data, meta)) != roots:
-            return False
-        write_metas(data, meta_page)
-    return True
+            return None
+    return meta_page
 
 
 def uncache_store(disk: Disk, folder: str) -> None:

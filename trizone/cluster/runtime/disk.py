@@ -90,7 +90,11 @@ class Disk(Protocol):
         ...
 
     def rename(self, source: str, target: str) -> None:
-        """Move a file or folder, replacing a file of the target name."""
+        """Move a file or folder, replacing a file of the target name.
+
+        It must be atomic, also for a folder that moves between two directories: a power cut leaves it whole, under
+        exactly one of its names. A storage node replaces its stores in this way.
+        """
         ...
 
     def remove(self, path: str) -> None:

@@ -14,6 +14,10 @@ from tests.support.power_cuts import PowerCutDisk
 from tests.support.scratch import scratch_folder
 from tests.unit.storagenode.storage.copies import fill
 from trizone.cluster.runtime.local_disk import LocalDisk
+from trizone.replication.effects import HardState
+from trizone.storagenode.log.node_log import RecoveredReplica
+from trizone.storagenode.storage.checkpoints.record import roll_back
+from trizone.storagenode.storage.custody import Custody
 from trizone.storagenode.storage.store import StoreFull
 from trizone.storagenode.storage.store_folder import StoreFolder
 
@@ -140,6 +144,35 @@ def test_it_goes_to_the_trash_if_its_replica_has_no_other():
     assert stores.existing() == [IDS]
     stores.adopt(lambda _: False)
     assert (stores.existing(), len(list(node.folder.glob("trash/*/data.mdb")))) == ([], 1)
+
+
+@pytest.mark.parametrize("damage", [b"", b"flipped"])
+@pytest.mark.parametrize("is_recorded", [False, True])
+def test_a_chosen_generation_with_a_damaged_record_does_not_cost_the_former_one(is_recorded, damage, caplog):
+    node = Node()
+    node.generation.choose()
+    node.close()
+    next(node.folder.glob("partitions.next/*/checkpoint")).write_bytes(damage)
+    found = RecoveredReplica(*IDS, (), HardState(2, 0), 2, 2 if is_recorded else 1, 2, 2, ((2, 2),))
+    Custody(stores := node.new_process(), log=None).adopt_generations({IDS[0]: found})
+    (trashed,) = node.folder.glob("trash/*")
+    assert (stores.roll_back(*IDS), roll_back(node.disk, str(trashed))) == (not is_recorded, is_recorded)
+    assert not node.other_folders()
+    assert "damaged" in caplog.text
+
+
+@pytest.mark.parametrize("place", ["partitions", "partitions.next", "partitions.staged"])
+@pytest.mark.parametrize("name", [".DS_Store", "1-2-3", f"{1:016x}-{2:016x}.bak"])
+def test_a_stray_file_does_not_stop_a_start(place, name):
+    node = Node()
+    node.generation.choose()
+    node.close()
+    node.disk.open(f"{node.folder}/{place}/{name}", create=True).close()
+    (stores := node.new_process()).clear_staged()
+    stores.adopt(lambda _: True)
+    assert stores.existing() == [IDS]
+    with closing(stores.open(*IDS)) as store:
+        assert store.applied().position == 2
 
 
 @pytest.mark.parametrize("is_kept", [False, True])
