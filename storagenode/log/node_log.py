@@ -48,6 +48,7 @@ class RecoveredReplica:
     hard_state: HardState
     snapshot_epoch: int
     snapshot_position: int
+    """How far the log records that the store's checkpoint covers it. Raft calls any such state a *snapshot*."""
     first_position: int
     """The oldest position that can be read; above `last_position` if there is none."""
     last_position: int
@@ -160,7 +161,7 @@ class NodeLog:
         """Queue entries with consecutive positions; positions already in the log are replaced, with all after them.
 
         `framed`: `frame_entries(partition, entries)`, if the caller has it (a follower received it). Raises KeyError
-        for a partition that was not opened, ValueError for positions that leave a hole or that a snapshot covers.
+        for a partition that was not opened, ValueError for positions that leave a hole or that a checkpoint covers.
         """
         opened = self._opened[partition]
         if not entries:
@@ -204,14 +205,14 @@ class NodeLog:
         self._waiting.add_record(records.MEMBERSHIP_AT, partition, replica, position, membership)
 
     def append_snapshot(self, partition: int, epoch: int, position: int) -> None:
-        """A durable snapshot covers the log up to `position`; if that is beyond the last entry, it restarts there."""
+        """Record that a checkpoint covers the log up to `position`. If that is beyond its end, it restarts there."""
         opened = self._opened[partition]
         opened.last = max(opened.last, position)
         opened.snapshot = max(opened.snapshot, position)
         self._waiting.add_record(records.SNAPSHOT, partition, epoch, position)
 
     def restart_partition(self, partition: int, epoch: int, position: int) -> None:
-        """Record that a peer's durable snapshot at `position` replaces all entries, even the later ones."""
+        """Record that a durable state from elsewhere, at `position`, replaces all entries, even the later ones."""
         opened = self._opened[partition]
         opened.last = opened.snapshot = position
         self._waiting.add_record(records.RESTARTED, partition, epoch, position)
@@ -398,7 +399,7 @@ class NodeLog:
         return {each: added for each, size in self._appended.items() if (added := size - before.get(each, 0))}
 
     def snapshot_position(self, partition: int) -> int:
-        """The position of a partition's latest durable snapshot. Raises KeyError for an unknown partition."""
+        """How far a checkpoint covers a partition, by the log's record. Raises KeyError for an unknown partition."""
         return 0 if self._is_unwritten(partition) else self._index.replicas[partition].snapshot_position
 
     def segment_needed(self, partition: int, position: int) -> int | None:
@@ -421,7 +422,7 @@ class NodeLog:
         """Drop older segments from the index. Returns the new first position of each affected partition.
 
         Each segment begins with the state of every partition, so no state is lost. The caller must ensure that
-        snapshots cover the entries. `recycle` releases the files.
+        checkpoints cover the entries. `recycle` releases the files.
         """
         segment = min(segment, self._files.segment)
         trimmed: dict[int, int] = {}
@@ -431,7 +432,7 @@ class NodeLog:
             self._files.oldest = max(self._files.oldest, segment)
             for partition, replica in self._index.replicas.items():
                 if replica.positions.forget_before(location(segment, 0)):
-                    assert replica.positions.first <= replica.snapshot_position + 1, "a snapshot covers what is trimmed"
+                    assert replica.positions.first <= replica.snapshot_position + 1, "only covered entries go"
                     trimmed[partition] = replica.positions.first
             for number in [number for number in self._files.frames if number < segment]:
                 del self._files.frames[number]

@@ -20,7 +20,7 @@ MEMBERSHIP_AT holds the partition's set of replicas as of a position; 0 stands f
 any membership that was recorded at or after that position. An ENTRY of the kind "membership" has the same effect at its
 own position.
 
-SNAPSHOT: a durable snapshot of this node's covers the log up to there. RESTARTED: one was brought from another node,
+SNAPSHOT: a durable checkpoint on this node covers the log up to there. RESTARTED: one was brought from another node,
 and the local log diverged from it, so the log restarts after that position.
 
 A sequence of ENTRY records is also how entries travel between nodes (`Append.entries`), so that a follower can put the

@@ -1,4 +1,4 @@
-"""Decides whether a store may be rolled back or deleted, and its log released. No other code does any of these.
+"""Decides whether a store may be rolled back or deleted, and its log released.
 
 A replica's *base* is the durable state from which its log goes on: its store's checkpoint, or the empty state while the
 log is *whole*, which means that nothing was trimmed. A store with a checkpoint is *kept*, since the node may have no
@@ -8,6 +8,9 @@ other copy. Two rules follow (docs/developing/decisions/0045-one-copy.md):
 - A kept store is never deleted on a suspicion. It returns to its checkpoint, and stays until a replacement is chosen.
 
 A *suspect* is a kept store that must be verified before it is used. An empty *stand-in* holds its place meanwhile.
+
+Only the migration does such things too (`tests/tidy/test_custody.py`). `generations.py` deletes what no start would
+use: generations that were never chosen, and those whose successors are settled.
 """
 
 import logging
@@ -80,8 +83,9 @@ class Custody:
     # --- closed stores ---
 
     def adopt_generations(self, logged: Mapping[int, RecoveredReplica], *, has_lost_writes: bool = False) -> None:
-        """Finish or undo the replacements that the last process has left. It precedes all else. Raises OSError.
+        """Finish or undo the replacements that the last process has left. Raises OSError.
 
+        A start calls it once the staged generations are cleared, and before it judges or opens any store.
         If the log `has_lost_writes`, a chosen generation also stays if its replica has no other.
         """
 

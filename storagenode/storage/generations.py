@@ -7,8 +7,9 @@ A *generation* is a folder with an LMDB environment and the record of its checkp
     partitions/P-R                                is *settled*
 
 The first rename follows a durable checkpoint, and alone decides which generation a start uses. Settling only tidies up:
-it moves the former generation to `partitions.staged` and the chosen one into its place, and a start repeats it. Until
-that is durable, the log must not be released beyond the entry in the name.
+it moves the former generation to `partitions.staged` and the chosen one into its place, and a start repeats it.
+Between those two renames `partitions/P-R` does not exist, and the chosen folder is the replica's only store. Until both
+are durable, the log must not be released beyond the entry in the name.
 """
 
 import errno

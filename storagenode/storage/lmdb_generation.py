@@ -134,12 +134,13 @@ class LmdbGeneration:
         into.take_over(self._store)
 
     def _settle(self, applied: Applied) -> None:
-        self.discard()  # no thread may use the former generation's path any more
+        """End the first checkpoint after the swap. A live copy is chosen only here; any other is chosen already."""
+        self.discard()  # closes the former store, whose path no thread may use any more
         self._generations.choose(self._ids, self._folder, applied)
         self._generations.settle(self._ids, self._folder)
 
     def discard(self) -> None:
-        """Close the store that is not in use, and delete this generation unless it is kept."""
+        """Before the swap, close the new store, and delete it unless it is kept. Afterwards close the former one."""
         with self._lock:
             was_discarded, self._is_discarded = self._is_discarded, True
             self._close_file()

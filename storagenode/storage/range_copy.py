@@ -1,4 +1,6 @@
-"""Copies key ranges of one store into stores of other partitions, with their counts, sizes and row sums recomputed.
+"""Copies key ranges of one store into new stores, of a split's children or of the same replica.
+
+Their counts, sizes and row sums are recomputed.
 
 The copy advances in short steps and holds no read transaction between them. The source may be written between steps
 if each of its writes is passed to `mirror`. The targets then always equal the source up to the copy's cursor.

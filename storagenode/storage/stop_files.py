@@ -1,7 +1,8 @@
 """Files that record how the node last stopped, and so whether its stores can be trusted.
 
 Each store is an LMDB *environment* that commits without syncing. It survives a crash of the process, but not the loss
-of the page cache. It must then return to its last synced state, its *checkpoint*, or be rebuilt.
+of the page cache. Every start returns it to its last synced state, its *checkpoint*. The last stop decides whether it
+must also be checked, and whether one without a checkpoint is rebuilt.
 
 `boot` holds the id of the boot in which the node last ran. `clean` means that everything was synced after the last
 write. `starts` counts consecutive runs that ended early, because LMDB may abort the process on a damaged page. `crash`
@@ -9,11 +10,11 @@ stays empty if the last run was ended from outside, as for its memory or a forbi
 against the stores. Each run follows this order:
 
 1. `last_stop`, then read the log. If that is complete, `forget_clean`, and truncate a torn last batch.
-2. Roll back or discard the environments that are not `trusted` (`custody.py`). A process killed here leaves the old
-   boot id, so the next run repeats the step.
+2. Roll back every environment that has a checkpoint, and discard the others unless they are trusted (`custody.py`). A
+   process killed here leaves the old boot id, so the next run repeats the step.
 3. `record_running`: from here on, environments may hold unsynced data.
 4. Serve.
-5. Sync every environment, and call `record_clean` only if all succeeded.
+5. Give every environment a last checkpoint, and call `record_clean` only if all succeeded.
 """
 
 from enum import Enum

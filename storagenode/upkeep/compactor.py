@@ -5,6 +5,8 @@ has had no writes for a while, is also compacted if it is *sparse*: much larger 
 sample of its leaves shows (`storage/compact_size.py`). Random inserts leave pages half full. If writes keep undoing a
 store's compactions, it must rest ever longer for the next one. On a disk that is short of space, any half-empty store
 is compacted at once, since that may end the refusal of all tables' writes.
+
+`replicas/replacing/live_copy.py` fills and swaps in the new store, and `storage/generations.py` moves its folder.
 """
 
 import asyncio

@@ -8,7 +8,6 @@ Invariants:
 - The replica's log continues the new store.
 - Whatever the outcome, the store that is not in use is closed, and deleted once nothing needs it.
 
-Read `causes.py` first, the table of all that differs between the nine causes, and then `replacer.py`. `state.py` says
-what is happening to one store, and `sources.py` where a state comes from. `live_copy.py` fills a new store from the
-present one. `start.py` executes `start_plan.py`.
+Read `causes.py` first, the table of all that differs between the causes, and then `replacer.py`. `state.py` says what
+is happening to one store, and `sources.py` which peer to ask. `live_copy.py` fills a new store from the present one.
 """

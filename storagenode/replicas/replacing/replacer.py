@@ -4,6 +4,9 @@ The caller passes a `Replacement` to `Replacer.replace`. That takes the node's l
 checks that it is still wanted, *swaps* it in, resumes the replica, and closes the store that is left over. The `RULES`
 in `causes.py` say how these steps differ by cause, and `hosted.lifecycle.store_state` tracks how far they have come.
 
+A live copy (`live_copy.py`) and a peer's file are filled before that call, so their `build` only finishes or returns
+them. Of these, a peer's file and a split's child do not wait for the node's lock.
+
 A peer's snapshot has one more step: it is *recorded* in the log before the swap, after which there is no way back. A
 `Swap` owns the store that is not in use: the new one before the swap, and the former one after it.
 *Operation ids* are what a state machine remembers of recent writes, to recognise their retries.

@@ -60,9 +60,9 @@ class Checkpoints:
         """The id of the transaction whose record is durable, or 0."""
         self.taken = 0
         self.base_position = 0
-        """The log position of the checkpoint to which a start would return, or 0.
+        """The log position of the checkpoint to which a start would return at least, or 0.
 
-        That is the former generation's until this one is chosen.
+        For a live copy that is the former generation's until this one is settled, although it is chosen just before.
         """
         self.is_settled = True
         """False while a former generation is still in the replica's folder."""
