@@ -35,7 +35,7 @@ from trizone.storagenode.storage import stop_files
 from trizone.storagenode.storage.custody import Custody, Ids
 from trizone.storagenode.storage.integrity.crash_file import forget_crash, suspects_pages
 from trizone.storagenode.storage.stop_files import LastStop
-from trizone.storagenode.storage.store import Stores
+from trizone.storagenode.storage.stores import Stores
 
 FULL_RETRY_INTERVAL_S: Final = 1.0
 """Between two tries to start on a full disk."""

@@ -35,8 +35,8 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.state.changes.readers import INDEX, Fill, Reader, index_reader
 from trizone.storagenode.state.changes.slices import ChangeSlice
 from trizone.storagenode.state.commands.indexes import encode_touch
+from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.paging.probe import RowProbe
-from trizone.storagenode.storage.store import Store
 
 TOUCHED_ROWS, TOUCHED_BYTES = 128, 1 << 20
 """Limits on the items covered by one backfill entry."""
@@ -281,7 +281,7 @@ class Propagation:
         return [feed.lag(now_ms) for feed in self._loop.feeds() if isinstance(feed, IndexSender)]
 
 
-def _next_touch(store: Store, index_table: int, through: bytes) -> bytes:
+def _next_touch(store: LmdbStore, index_table: int, through: bytes) -> bytes:
     """Return the backfill entry for the next items after row key `through`, or from the start if that is empty."""
     start = next_key(through) if through else b""
     keys, size, done = [], 0, True

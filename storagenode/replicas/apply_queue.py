@@ -25,7 +25,8 @@ from trizone.storagenode.replicas.waiting_rows import Read, WaitingRows, is_conf
 from trizone.storagenode.state.commands.blocks import is_block
 from trizone.storagenode.state.lineage import is_seal
 from trizone.storagenode.state.partition import PartitionMachine
-from trizone.storagenode.storage.store import Store, WriteBatch
+from trizone.storagenode.storage.lmdb_store import LmdbStore
+from trizone.storagenode.storage.store import WriteBatch
 
 SMALL_ENTRIES, SMALL_BYTES = 128, 128 << 10
 SLICE_BYTES = 768 << 10
@@ -53,7 +54,7 @@ class QueueOwner(Protocol):
     """The part of `HostedReplica` that its queue needs."""
 
     replica: Replica
-    store: Store
+    store: LmdbStore
     partition: PartitionMachine
     dropped: bool
 

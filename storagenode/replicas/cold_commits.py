@@ -16,9 +16,10 @@ from trizone.cluster.runtime.tasks import Tasks
 from trizone.replication.messages import NORMAL, Entry
 from trizone.storagenode.replicas.apply_queue import ApplyQueue
 from trizone.storagenode.state.partition import PartitionMachine
+from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.paging.fetcher import FetchPurpose, PageFetcher
 from trizone.storagenode.storage.paging.probe import RowProbe
-from trizone.storagenode.storage.store import Store, WriteBatch
+from trizone.storagenode.storage.store import WriteBatch
 
 FETCH_ENTRIES, FETCH_BYTES = 32, 64 << 10
 """The entries whose pages are fetched together."""
@@ -36,7 +37,7 @@ class ApplyingReplica(Protocol):
 
     applying: ApplyQueue
     partition: PartitionMachine
-    store: Store
+    store: LmdbStore
     pages: PageFetcher
     dropped: bool
 

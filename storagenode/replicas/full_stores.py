@@ -15,7 +15,7 @@ from trizone.storagenode.replicas.context import ReplicaContext
 from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.space.disk_space import RETRY_SECONDS, DiskSpace
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
-from trizone.storagenode.storage.store import Store
+from trizone.storagenode.storage.lmdb_store import LmdbStore
 
 POLL_INTERVAL_S: Final = 0.02
 """How often a store that waits for a running checkpoint looks at it."""
@@ -27,7 +27,7 @@ class PausedReplica(Protocol):
     applying: ApplyQueue
     partition_id: int
     replica: Replica
-    store: Store
+    store: LmdbStore
 
     def allows(self, purpose: StorePurpose) -> bool:
         """Return whether the replica's states allow this purpose."""

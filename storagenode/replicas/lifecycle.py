@@ -29,8 +29,8 @@ from trizone.storagenode.state.locked import LockedMachine, committed_seal, halt
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.writes.deduplication import IdReader
 from trizone.storagenode.storage.custody import Held
+from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.snapshot_manifest import Manifest
-from trizone.storagenode.storage.store import Store
 
 
 class StoreOwner(Held, Protocol):
@@ -149,13 +149,13 @@ class StoreLifecycle:
         membership = Membership.decode(manifest.membership)
         self._raft.perform(self._replica.snapshots.install(manifest.position, manifest.epoch, membership))
 
-    def swap_store(self, cause: Cause, swap: Callable[[Store], None]) -> None:
+    def swap_store(self, cause: Cause, swap: Callable[[LmdbStore], None]) -> None:
         """Have `swap` give the store its new contents. If it raises, the replica is unchanged."""
         swapped = self.store_state.swap(cause)
         swap(self._store)
         self.store_state, self.swaps = swapped, self.swaps + 1
 
-    def stand_aside(self, stand_in: Store) -> None:
+    def stand_aside(self, stand_in: LmdbStore) -> None:
         """Go on without a state, while the damaged store is verified. Afterwards `stand_in` has the old contents."""
         self.lose_state()
         self._store.take_over(stand_in)

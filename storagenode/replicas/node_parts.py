@@ -18,7 +18,7 @@ from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hand_overs import HandOvers
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.replicas.replacing.replacer import Replacer
-from trizone.storagenode.storage.store import Stores
+from trizone.storagenode.storage.stores import Stores
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

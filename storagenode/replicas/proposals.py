@@ -15,7 +15,7 @@ from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.raft_driver import RaftDriver
 from trizone.storagenode.state.commands.encrypted import encrypt_payload
 from trizone.storagenode.state.partition import PartitionMachine
-from trizone.storagenode.storage.store import Store
+from trizone.storagenode.storage.lmdb_store import LmdbStore
 
 
 class Proposer(Protocol):
@@ -23,7 +23,7 @@ class Proposer(Protocol):
 
     partition_id: int
     replica: Replica
-    store: Store
+    store: LmdbStore
     partition: PartitionMachine
     locked: bool
 

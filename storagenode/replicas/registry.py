@@ -55,8 +55,8 @@ from trizone.storagenode.replicas.young_stores import YoungStores
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
 from trizone.storagenode.state.locked import committed_seal
 from trizone.storagenode.storage.custody import base_position
-from trizone.storagenode.storage.lmdb_store import memory_store
-from trizone.storagenode.storage.store import Store, StoreError
+from trizone.storagenode.storage.lmdb_store import LmdbStore, memory_store
+from trizone.storagenode.storage.store import StoreError
 
 OPENS_PER_TURN = 32
 """A node that returns may open thousands of replicas. Heartbeats must pass between them."""
@@ -155,7 +155,7 @@ class Replicas:
         hosted.lifecycle.set_health(after_restart(health, (log.last_epoch, log.last_position) if is_lost else None))
 
     def _add_if_readable(
-        self, found: RecoveredReplica, place: Partition | None, origin: InitialState, store: Store
+        self, found: RecoveredReplica, place: Partition | None, origin: InitialState, store: LmdbStore
     ) -> HostedReplica | None:
         """Add the replica. If its state machine meets damage in the store, set that aside and return None."""
         try:
@@ -291,7 +291,7 @@ class Replicas:
             self._events.role_changed(hosted)
         self._changed(partition)
 
-    async def _flushed(self, store: Store | None) -> None:
+    async def _flushed(self, store: LmdbStore | None) -> None:
         """Wait for the records of a new replica. If the node stops first, close its store."""
         try:
             await self._parts.flusher.flushed()
@@ -308,7 +308,7 @@ class Replicas:
         """
         await self._opening.take()
         founds = place.replica in partition.founders and not partition.parent  # a child never begins empty
-        store: Store | None = memory_store() if place.log_only else None
+        store: LmdbStore | None = memory_store() if place.log_only else None
         is_small = founds or partition.began_lazy()
         if store is None and not (is_small and self._may_begin_in_memory(partition.id, place.replica)):
             store = await self._opened(partition.id, place.replica)
@@ -352,7 +352,7 @@ class Replicas:
         parts.space.measure(log_is_short=parts.flusher.short_of_space)
         return not (parts.short_of_space or stores.has_begun(partition, replica) or stores.exists(partition, replica))
 
-    def _create_store(self, partition: int, replica: int) -> Store:
+    def _create_store(self, partition: int, replica: int) -> LmdbStore:
         existed = self._stores.exists(partition, replica)
         try:
             return self._custody.open((partition, replica))
@@ -361,7 +361,7 @@ class Replicas:
                 self._custody.discard_new((partition, replica))
             raise
 
-    async def _opened(self, partition: int, replica: int) -> Store | None:
+    async def _opened(self, partition: int, replica: int) -> LmdbStore | None:
         """The store of a new replica; None if there is no space for it. Raises LogBroken if it is an old one."""
         if self._stores.has_begun(partition, replica):
             raise _log_lost(partition, "its replica was opened before")
@@ -425,7 +425,7 @@ class Replicas:
                 await self._drop(child)
 
     def _add(
-        self, partition_id: int, replica_id: int, partition: Partition | None, origin: InitialState, store: Store
+        self, partition_id: int, replica_id: int, partition: Partition | None, origin: InitialState, store: LmdbStore
     ) -> HostedReplica:
         """Host a replica. A damaged store that has applied nothing is replaced once, which blocks briefly."""
         host = partial(self._host, partition_id, replica_id, partition, origin)
@@ -442,7 +442,7 @@ class Replicas:
                 raise damage from error
 
     def _host(
-        self, partition_id: int, replica_id: int, partition: Partition | None, origin: InitialState, store: Store
+        self, partition_id: int, replica_id: int, partition: Partition | None, origin: InitialState, store: LmdbStore
     ) -> HostedReplica:
         nodes = {} if partition is None else {member.replica: member.node for member in partition.replicas}
         nodes[replica_id] = self._node

@@ -11,9 +11,10 @@ from typing import Final
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.storagenode.core.store_errors import DAMAGE, ReadInterrupted, is_system_call_error
 from trizone.storagenode.storage.integrity.verification import require_intact
+from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.paging.fetcher import PageFetcher
 from trizone.storagenode.storage.row_sums import RowWalk
-from trizone.storagenode.storage.store import Store, StoreError
+from trizone.storagenode.storage.store import StoreError
 
 SLICE_ROWS: Final = 256
 """The rows of one slice, which takes under a millisecond."""
@@ -29,7 +30,7 @@ class RowsDamaged(StoreError):  # noqa: N818
 
 
 async def steps(
-    store: Store, executor: BlockingExecutor, pages: PageFetcher, begun: RowWalk | None = None
+    store: LmdbStore, executor: BlockingExecutor, pages: PageFetcher, begun: RowWalk | None = None
 ) -> AsyncIterator[RowWalk]:
     """Walk the rows, yielding the walk after each slice until it is complete or void. Raises StoreBroken.
 
@@ -46,7 +47,7 @@ async def steps(
 
 
 async def require_whole(
-    store: Store,
+    store: LmdbStore,
     executor: BlockingExecutor,
     pages: PageFetcher,
     pause: Callable[[int], Awaitable[None]],

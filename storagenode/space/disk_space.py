@@ -19,7 +19,7 @@ from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.settings import FIRST_LOG_SEGMENT_BYTES, StorageNodeSettings
 from trizone.storagenode.core.store_errors import is_out_of_space
 from trizone.storagenode.space.growth import DiskBudget
-from trizone.storagenode.storage.store import Stores
+from trizone.storagenode.storage.stores import Stores
 
 AMPLE_BYTES: Final = 1 << 30
 RECLAIM_SECONDS: Final = 1.0

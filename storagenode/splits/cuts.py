@@ -14,8 +14,8 @@ from typing import Final
 from trizone.cluster.key_range import KeyRange
 from trizone.dynamo import codec
 from trizone.dynamo.keys import HASH_SIZE, next_key
+from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.paging.probe import RowProbe
-from trizone.storagenode.storage.store import Store
 
 IMBALANCE_MAX: Final = 0.2
 """A cut between item collections is preferred while it misses the middle by at most this share of the bytes."""
@@ -26,7 +26,7 @@ STEP_BYTES: Final = 1 << 20
 class CutSearch:
     """Scans the items in steps, up to the first collection that starts behind the middle."""
 
-    def __init__(self, store: Store, keys: KeyRange, *, inside_collections: bool) -> None:
+    def __init__(self, store: LmdbStore, keys: KeyRange, *, inside_collections: bool) -> None:
         self._store = store
         self._keys = keys
         self._inside_collections = inside_collections

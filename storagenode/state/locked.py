@@ -27,9 +27,9 @@ from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.writes.deduplication import Deduplication, IdReader
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
-from trizone.storagenode.storage.lmdb_store import memory_store
+from trizone.storagenode.storage.lmdb_store import LmdbStore, memory_store
 from trizone.storagenode.storage.paging.probe import RowProbe
-from trizone.storagenode.storage.store import Applied, Store, StoreBroken, StoreRows, WriteBatch
+from trizone.storagenode.storage.store import Applied, StoreBroken, StoreRows, WriteBatch
 
 STEP_ENTRIES: Final = 256
 STEP_BYTES: Final = 512 << 10
@@ -38,7 +38,7 @@ _HEAD: Final = struct.Struct("<QBQQ")
 _ALL_DEFERRED: Final = (layout.DEFERRED, layout.prefix_end(layout.DEFERRED))
 
 
-def has_deferred(store: Store) -> bool:
+def has_deferred(store: LmdbStore) -> bool:
     """Whether the store's rows lag behind its position."""
     with closing(store.rows(*_ALL_DEFERRED)) as rows:
         return next(rows, None) is not None
@@ -56,7 +56,7 @@ class LockedMachine(PartitionMachine):
     `before`, a machine of the same state, or from `ids`, which has already read them.
     """
 
-    def __init__(self, store: Store, before: PartitionMachine | None = None, ids: IdReader | None = None) -> None:
+    def __init__(self, store: LmdbStore, before: PartitionMachine | None = None, ids: IdReader | None = None) -> None:
         super().__init__(memory_store())
         self._locked_store = store
         self._replaying: PartitionMachine | None = None
@@ -158,7 +158,7 @@ class LockedMachine(PartitionMachine):
         return entries
 
 
-def halted_machine(store: Store) -> LockedMachine:
+def halted_machine(store: LmdbStore) -> LockedMachine:
     """Return a machine that is never unlocked. It neither loads nor inherits operation ids, which may be at fault."""
     return LockedMachine(store, PartitionMachine(memory_store()))
 
@@ -169,7 +169,7 @@ class _Rewound:
     A write deletes the deferred entries that it applies, and leaves the real store's position as it is.
     """
 
-    def __init__(self, store: Store, position: int) -> None:
+    def __init__(self, store: LmdbStore, position: int) -> None:
         self._store = store
         self._position = position
         self.get, self.scan, self.read_page, self.row, self.rows = (

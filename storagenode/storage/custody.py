@@ -22,8 +22,10 @@ from trizone.storagenode.log.node_log import NodeLog, RecoveredReplica
 from trizone.storagenode.log.recovered import log_continues
 from trizone.storagenode.storage.checkpoints.record import CheckpointKind
 from trizone.storagenode.storage.generations import Choice, Ids
+from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.stop_files import LastStop
-from trizone.storagenode.storage.store import Store, StoreBroken, StoreError, Stores
+from trizone.storagenode.storage.store import StoreBroken, StoreError
+from trizone.storagenode.storage.stores import Stores
 
 __all__ = ["Custody", "Held", "Ids", "base_position", "is_settled"]
 
@@ -35,15 +37,15 @@ class Held(Protocol):
 
     partition_id: int
     replica: Replica
-    store: Store
+    store: LmdbStore
 
 
-def base_position(store: Store) -> int:
+def base_position(store: LmdbStore) -> int:
     """Return the log position of the checkpoint to which a start would return in place of this open store, or 0."""
     return 0 if store.checkpoints is None else store.checkpoints.base_position
 
 
-def is_settled(store: Store) -> bool:
+def is_settled(store: LmdbStore) -> bool:
     """Return whether an open store has no former generation in its replica's folder."""
     return store.checkpoints is None or store.checkpoints.is_settled
 
@@ -142,7 +144,7 @@ class Custody:
                 self.set_aside(ids, damage)
         return kept
 
-    def open(self, ids: Ids) -> Store:
+    def open(self, ids: Ids) -> LmdbStore:
         """Open a store. In place of a damaged one, return a stand-in if it is kept, and otherwise an empty one."""
         if ids not in self.suspects:
             try:
@@ -151,7 +153,7 @@ class Custody:
                 self.set_aside(ids, error)
         return self._stores.stand_in(*ids) if ids in self.suspects else self._stores.open(*ids)
 
-    def reopen(self, ids: Ids, *, trusts_cache: bool = False) -> Store:
+    def reopen(self, ids: Ids, *, trusts_cache: bool = False) -> LmdbStore:
         """Return a suspect to its checkpoint, check its pages, and open it. Raises StoreError, OSError."""
         return self._stores.reopen(*ids, trusts_cache=trusts_cache)
 

@@ -1,4 +1,4 @@
-"""Builds a new generation of a replica's store beside the present one, and lets it take over (`store.Generation`).
+"""Builds a new generation of a replica's store beside the present one, and lets it take over (`stores.Generation`).
 
 It begins empty, or as a copy: LMDB's own pages, which are written as they are, or rows, which are appended to a new
 environment. `generations.py` says what a power cut leaves at each step.
@@ -18,7 +18,7 @@ from trizone.storagenode.storage.lmdb_environment import Environment
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.map_size import FIRST_MAP_BYTES
 from trizone.storagenode.storage.single_pages import write_pages
-from trizone.storagenode.storage.store import Applied, Store, StoreBroken
+from trizone.storagenode.storage.store import Applied, StoreBroken
 from trizone.storagenode.storage.store_folder import StoreFolder
 
 
@@ -123,7 +123,7 @@ class LmdbGeneration:
         self._is_kept = True
         self._generations.succeed(self._ids, self._folder)
 
-    def swap(self, into: Store) -> None:
+    def swap(self, into: LmdbStore) -> None:
         """Let the new store serve. The former one stays on the disk as it is, until the next checkpoint."""
         assert self._store is not None, "opened first"
         assert self._store.checkpoints is not None

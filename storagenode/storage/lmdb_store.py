@@ -1,4 +1,4 @@
-"""Implements a partition replica's store (`store.Store`) in an LMDB environment of its own.
+"""A partition replica's store: its applied state, in an LMDB environment of its own.
 
 The store is one sorted map of rows, whose kinds `layout` defines. Commits are not synced. Each start returns it to its
 checkpoint (`storage.checkpoints`), from which the log is applied again. `storage.custody` judges one that has none.
@@ -53,7 +53,7 @@ from trizone.storagenode.storage.row_sums import (
     row_hash,
     verify_row,
 )
-from trizone.storagenode.storage.store import Applied, OperationIdRow, Space, Store, StoreBroken, StoreError, WriteBatch
+from trizone.storagenode.storage.store import Applied, OperationIdRow, Space, StoreBroken, StoreError, WriteBatch
 from trizone.storagenode.storage.store_folder import StoreFolder
 
 EXAMINED_ENTRIES: Final = 16
@@ -61,7 +61,7 @@ EXAMINED_ENTRIES: Final = 16
 
 
 class LmdbStore:
-    """The LMDB store of one replica. `store.Store` documents the contract of its methods.
+    """The LMDB store of one replica. `store.StoreRows` documents the contract of its reads and writes.
 
     One thread at a time uses it; only syncs, pinned files and the slices of a walk run beside that thread. Values are
     deflated and encrypted here (`row_form`), so callers see plain rows.
@@ -96,16 +96,22 @@ class LmdbStore:
             Environment(path, map_bytes) if path and later_on is None else MemoryEnvironment(later_on, path)
         )
         self.pages = self._environment.pages
+        """Tells which pages of its present file are not in memory."""
         self._syncs = syncs
         self._large, self._is_large, self._examine_at = large, False, 0
         self._owner = partition, replica
         self._is_deflated = False  # whether its format row allows deflated rows
         self._disk = disk or later_on
         self.checkpoints: Checkpoints | None = None
+        """The checkpoints of its present file; None in memory."""
         self.is_stand_in = False
+        """Whether it is empty, and only holds the place of a store that is closed until it has been verified."""
         self._walk_lock = threading.Lock()  # held while a slice of a walk runs in another thread
         self._sum = RowSum()
-        self.keys, self.encrypted = ReplicaKeys(), False
+        self.keys = ReplicaKeys()
+        """Its user sets them. While they are missing, using an encrypted store's items or sum raises StoreLocked."""
+        self.encrypted = False
+        """Whether its files hold items only as authenticated ciphertexts."""
         try:
             self._keep_checkpoints()
             self.encrypted = self._raw_meta_row(layout.ENCRYPTION_KEY) is not None
@@ -124,7 +130,10 @@ class LmdbStore:
 
     @property
     def is_large(self) -> bool:
-        """Whether the store has reached the threshold since it was opened or replaced."""
+        """Whether the store has reached `large_store_bytes` since it was opened or replaced. It raises nothing.
+
+        Set it for an empty store that a large one is about to fill.
+        """
         if not self._is_large:
             with suppress(StoreError):  # the next read or write reports the damage
                 self._is_large = self._large.includes(self._applied, self.space().live, is_deflated=self._is_deflated)
@@ -142,7 +151,7 @@ class LmdbStore:
 
     @property
     def is_known_large(self) -> bool:
-        """What `is_large` has last found."""
+        """What `is_large` has last found, for the path of requests. Writes keep it nearly current."""
         return self._is_large
 
     def get(self, key: bytes) -> bytes | None:
@@ -218,7 +227,7 @@ class LmdbStore:
         return self._checked_rows(low, high, self._plain_rows)
 
     def uninflated_rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes]]:
-        """Yield what `rows` does, but leave deflated values as they are."""
+        """As `rows`, but deflated values stay so. They may be written to any store that `deflates`."""
         return self._checked_rows(low, high, self._decrypted)
 
     def meta(self, name: bytes) -> bytes | None:
@@ -366,11 +375,14 @@ class LmdbStore:
         return self._sum.current(self.keys)
 
     def begin_walk(self) -> RowWalk:
-        """Start a walk that verifies all rows in slices, and follows the writes in between."""
+        """Start a walk that verifies all rows in slices, and follows the writes. A swap or `close` voids it."""
         return self._sum.follow(new_walk(self._environment))
 
     def walk_slice(self, walk: RowWalk, rows_max: int) -> Callable[[], None]:
-        """Return a function that checks the walk's next slice as it is now, and that may run in any thread."""
+        """Return a function that checks the walk's next slice as it is now, and that may run in any thread.
+
+        Call this method, and later `walk.end`, on the thread that calls `write`.
+        """
         return self._reader_for(walk).next_slice(rows_max, self._walk_lock)
 
     def _reader_for(self, walk: RowWalk) -> WalkReader:
@@ -384,7 +396,7 @@ class LmdbStore:
                 yield layout.decode_operation_ids(key, value)
 
     def persist(self) -> None:
-        """Move the rows from memory to the disk, unless they are there. Raises StoreError."""
+        """Move the rows to the disk without a sync, unless they are there. After a StoreError they stay in memory."""
         if self._environment.path and not self.is_stand_in:
             self._on_disk()
 
@@ -403,7 +415,7 @@ class LmdbStore:
             self.checkpoints.resume()
 
     def sync(self) -> None:
-        """Make everything on the disk durable."""
+        """Make everything on the disk durable. After a StoreBroken, it is not to be trusted after a restart."""
         if self._syncs and isinstance(self._environment, Environment):
             self._environment.sync()
 
@@ -422,9 +434,8 @@ class LmdbStore:
         """Pin the present state of the file, so that it can be sent as it lies there."""
         return self._on_disk().pin_file(layout.decode_applied(self.row(layout.APPLIED_KEY)))
 
-    def take_over(self, other: Store) -> None:
-        """Exchange contents with `other`, which may then only be closed."""
-        assert isinstance(other, LmdbStore)
+    def take_over(self, other: LmdbStore) -> None:
+        """Exchange contents with the same replica's `other` store, which may then only be closed."""
         self._end_walk()
         self._environment, other._environment = other._environment, self._environment
         self._applied, self._sum, other._sum = other._applied, other._sum, self._sum
@@ -434,7 +445,7 @@ class LmdbStore:
         self._is_large = self.is_large
 
     def close(self) -> None:
-        """Close without syncing. This ends its pins, and waits for a running sync or slice of a walk."""
+        """Close without syncing, with no scan open. This ends its pins, and waits for a sync or a slice of a walk."""
         self._end_walk()
         self._environment.close()
 

@@ -1,8 +1,8 @@
 """The folders of a node's stores: where each replica's LMDB environment lies, and the trash for dropped ones.
 
-This implements `store.Stores`. A new store *begins* in memory and gets its folder only later; a file lists such stores,
-so that a restart can check them against the log. A replacement is a new *generation*
-(`generations.py`). A *checkpoint* is the synced state to which a store returns after a power cut.
+This implements `stores.Stores`. A new store *begins* in memory and gets its folder only later; a file lists such
+stores, so that a restart can check them against the log. A replacement is a new *generation* (`generations.py`). A
+*checkpoint* is the synced state to which a start returns a store.
 """
 
 import errno

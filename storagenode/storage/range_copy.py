@@ -19,10 +19,11 @@ from trizone.dynamo import codec
 from trizone.storagenode.core.store_errors import DAMAGE, StoreError
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.deflated_rows import inflate, is_intact_deflated
+from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.paging.lookups import RowAccess, RowRange
 from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.storage.row_sums import MODULUS, is_summed, row_hash, verify_row
-from trizone.storagenode.storage.store import Applied, IndexCount, Store, WriteBatch
+from trizone.storagenode.storage.store import Applied, IndexCount, WriteBatch
 
 STEP_ROWS: Final = 768
 STEP_BYTES: Final = 256 << 10
@@ -46,7 +47,7 @@ class SourceDamaged(StoreError):  # noqa: N818
 class Target(NamedTuple):
     """An empty store and its range. With local indexes, no bound may lie inside an item collection."""
 
-    store: Store
+    store: LmdbStore
     keys: KeyRange
 
 
@@ -57,7 +58,7 @@ class RangeCopy:
     target takes all keys.
     """
 
-    def __init__(self, source: Store, targets: Sequence[Target], kinds: Iterable[bytes]) -> None:
+    def __init__(self, source: LmdbStore, targets: Sequence[Target], kinds: Iterable[bytes]) -> None:
         self.copied_bytes = 0
         self._source = source
         self._first_size = source.applied().size
@@ -175,7 +176,7 @@ class RangeCopy:
             if owned or forgets or batch.applied != store.applied():
                 store.write(batch)
 
-    def _divided(self, rows: list[_Row], *, replaces: bool) -> list[tuple[Store, list[_Row], Applied]]:
+    def _divided(self, rows: list[_Row], *, replaces: bool) -> list[tuple[LmdbStore, list[_Row], Applied]]:
         """Return each target, its part of the rows in their order, and its counts once it has them."""
         first = self._targets[0].store
         if not self._divides:
@@ -191,7 +192,7 @@ class RangeCopy:
             parts.append((store, owned, self._counted(store, dict(owned), replaces=replaces)))
         return parts
 
-    def _counted(self, store: Store, rows: dict[bytes, bytes | None], *, replaces: bool) -> Applied:
+    def _counted(self, store: LmdbStore, rows: dict[bytes, bytes | None], *, replaces: bool) -> Applied:
         """Return the counts of `store` once it has these rows. `replaces`: it may already have some of the keys."""
         before = store.applied()
         indexes = before.indexes or (IndexCount(),) * len(self._source.applied().indexes)

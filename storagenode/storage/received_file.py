@@ -11,7 +11,7 @@ from typing import Final
 from trizone.cluster.wire.replication_pb2 import SnapshotReply
 from trizone.storagenode.storage.file_pieces import FileCheck, is_piece
 from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES
-from trizone.storagenode.storage.store import Generation
+from trizone.storagenode.storage.stores import Generation
 
 IDLE_WRITE_BACK_BYTES: Final = 16 << 20
 """So much may be unwritten while no client waits for the log's syncs. Small portions halve a disk's speed."""

@@ -81,7 +81,7 @@ class WriteBatch:
     encrypts: bool = False
     """The store, which has never held an item, is encrypted from this write on."""
     has_deflated: bool = False
-    """Values in `appended` may be deflated, as those of `Store.uninflated_rows` are. The store must deflate."""
+    """Values in `appended` may be deflated, as a store's `uninflated_rows` are. The store must deflate."""
     has_blocks: bool = False
     """The items come from a load in key order, so they may well follow all rows of the store."""
 

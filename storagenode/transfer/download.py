@@ -14,9 +14,10 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.walking import RowsDamaged, require_whole
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.received_file import ReceivedFile
 from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES, Manifest
-from trizone.storagenode.storage.store import Generation, Store
+from trizone.storagenode.storage.stores import Generation
 
 KEYS_TIMEOUT_S: Final = 2.0
 """How long the verification waits for encryption keys that are on their way, as after a start."""
@@ -87,7 +88,7 @@ class Download:
             with _as_damaged_rows():
                 unwrap(result)
 
-    async def open(self, hosted: HostedReplica, on_step: Callable[[], object]) -> Store:
+    async def open(self, hosted: HostedReplica, on_step: Callable[[], object]) -> LmdbStore:
         """Check the complete file's structure, open it, and have the replica learn its encryption keys."""
         await self._written()
         with _as_damaged_rows():
@@ -101,7 +102,7 @@ class Download:
                 hosted.lifecycle.lock_if_keyless()
         return store
 
-    async def verify(self, store: Store, on_step: Callable[[], object]) -> bool:
+    async def verify(self, store: LmdbStore, on_step: Callable[[], object]) -> bool:
         """Verify all rows of the opened store, or return False if the keys for that are missing."""
 
         async def count(_size: int) -> None:  # the file has passed the rate limit once

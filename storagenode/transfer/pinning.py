@@ -11,7 +11,6 @@ from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.pins import bound_reader
 from trizone.storagenode.replicas.walking import RowsDamaged
-from trizone.storagenode.storage.lmdb_store import LmdbStore
 
 _log = logging.getLogger(__name__)
 
@@ -21,7 +20,6 @@ class FilePin:
 
     def __init__(self, parts: NodeParts, hosted: HostedReplica) -> None:
         """Raises StoreError, OSError."""
-        assert isinstance(hosted.store, LmdbStore)
         self.hosted = hosted
         self.file = hosted.store.pin()
         self.bound = bound_reader(parts, hosted, self.release)

@@ -28,7 +28,6 @@ from trizone.storagenode.replicas.replacing.live_copy import LiveCopies, SourceR
 from trizone.storagenode.replicas.replacing.replacer import HalfReplaced, NoRoom
 from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.storage.custody import is_settled
-from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.range_copy import SourceDamaged
 from trizone.storagenode.storage.store import StoreError
 
@@ -169,7 +168,6 @@ class Compactor:
     async def _sample(self, hosted: HostedReplica) -> int | None:
         """Return a store's estimated compact size, or None after an error. Damage is left to the scrub."""
         store = hosted.store
-        assert isinstance(store, LmdbStore)
         with containing(hosted, ReplicaWork.SNAPSHOT):
             try:
                 with closing(store.pin()) as pinned:

@@ -22,7 +22,6 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.space.usage import ReplicaBytes, folder_use, key_ranges
 from trizone.storagenode.state.changes.readers import STREAM, Reader, table_readers
-from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.paging.lookups import IN_MEMORY
 
 FRESH_S: Final = 1.0
@@ -112,7 +111,6 @@ class DiskMeter:
         if not _has_file(hosted):
             return
         store, table = hosted.store, self._parts.topology().table(hosted.table_id)
-        assert isinstance(store, LmdbStore), "no other store has a file"
         readers = hosted.partition.readers.all
         if table is not None and not hosted.partition.applied_schema:  # locked or halted, so the cursors are not loaded
             kinds = [STREAM] if table.stored_streams else [each.kind for each in table_readers(table)]

@@ -27,7 +27,8 @@ from trizone.storagenode.replicas.walking import RowsDamaged, require_whole
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.custody import Custody, Ids, base_position
 from trizone.storagenode.storage.formats import StoreUnknown
-from trizone.storagenode.storage.store import Staged, Store
+from trizone.storagenode.storage.lmdb_store import LmdbStore
+from trizone.storagenode.storage.stores import Staged
 
 KEYS_TIMEOUT_S: Final = 2.0
 """How long to wait for encryption keys that are on their way. Without them, the scrub verifies the rows later."""
@@ -41,10 +42,10 @@ class _Reopened:
     """Owns a reopened store until the swap, and its stand-in afterwards."""
 
     def __init__(self) -> None:
-        self._store: Store | None = None
+        self._store: LmdbStore | None = None
         self.damage: BaseException | None = None
 
-    def open(self, custody: Custody, ids: Ids, *, trusts_cache: bool) -> Store:
+    def open(self, custody: Custody, ids: Ids, *, trusts_cache: bool) -> LmdbStore:
         self._store = custody.reopen(ids, trusts_cache=trusts_cache)
         return self._store
 
@@ -54,7 +55,7 @@ class _Reopened:
     def keep(self) -> None:
         """Do nothing, since it is never deleted."""
 
-    def swap(self, into: Store) -> None:
+    def swap(self, into: LmdbStore) -> None:
         assert self._store is not None
         into.take_over(self._store)
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 
 from trizone.cluster.runtime.disk import Disk
-from trizone.storagenode.storage.store import Stores
+from trizone.storagenode.storage.stores import Stores
 
 
 def forget_checkpoints(stores: Stores) -> None:

@@ -20,7 +20,8 @@ import msgspec
 from trizone.cluster.wire.replication_pb2 import SnapshotReply
 from trizone.storagenode.storage.integrity.verified_reads import Row
 from trizone.storagenode.storage.snapshot_manifest import Manifest
-from trizone.storagenode.storage.store import SYNC_BYTES, Generation, StoreBroken
+from trizone.storagenode.storage.store import SYNC_BYTES, StoreBroken
+from trizone.storagenode.storage.stores import Generation
 
 PACKED_MAGIC: Final = b"TzR\x01"
 """Ends in the version of the format."""

@@ -25,7 +25,7 @@ from trizone.storagenode.storage.checkpoints.record import CheckpointKind
 from trizone.storagenode.storage.formats import StoreUnknown
 from trizone.storagenode.storage.generations import Ids
 from trizone.storagenode.storage.stop_files import LastStop
-from trizone.storagenode.storage.store import Stores
+from trizone.storagenode.storage.stores import Stores
 
 _log = logging.getLogger(__name__)
 

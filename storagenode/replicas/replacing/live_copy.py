@@ -29,7 +29,8 @@ from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.paging.fetcher import FetchPurpose
 from trizone.storagenode.storage.paging.probe import Forecast
 from trizone.storagenode.storage.range_copy import STEP_BYTES, RangeCopy, Target
-from trizone.storagenode.storage.store import Generation, Staged, StoreError, WriteBatch
+from trizone.storagenode.storage.store import StoreError, WriteBatch
+from trizone.storagenode.storage.stores import Generation, Staged
 
 SYNC_BYTES: Final = 8 << 20
 """Bytes between two syncs. Many unsynced pages would delay the log's flushes."""

@@ -25,8 +25,10 @@ from trizone.storagenode.replicas.replacing.causes import RULES, Cause, Resumpti
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.writes.deduplication import STEP_IDS, IdReader, expect_ids
+from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.snapshot_manifest import Manifest
-from trizone.storagenode.storage.store import Staged, Store, StoreBroken, StoreFull, Swap
+from trizone.storagenode.storage.store import StoreBroken, StoreFull
+from trizone.storagenode.storage.stores import Staged, Swap
 
 
 class NoRoom(StoreFull):
@@ -156,7 +158,7 @@ def _is_wanted(hosted: HostedReplica, replacement: Replacement) -> bool:
     return not (hosted.dropped or would_hide_damage) and replacement.is_wanted()
 
 
-def _passes_last_check(hosted: HostedReplica, replacement: Replacement, new: Store) -> bool:
+def _passes_last_check(hosted: HostedReplica, replacement: Replacement, new: LmdbStore) -> bool:
     """Return whether the swap is still allowed and wanted, and the replica can go on from the new store's position."""
     if not (hosted.lifecycle.store_state.may_swap(replacement.cause) and _is_wanted(hosted, replacement)):
         return False
@@ -165,7 +167,7 @@ def _passes_last_check(hosted: HostedReplica, replacement: Replacement, new: Sto
     return new.applied().position >= hosted.replica.first_position - 1  # the log may have been trimmed meanwhile
 
 
-async def _read_ids(hosted: HostedReplica, new: Store) -> IdReader | None:
+async def _read_ids(hosted: HostedReplica, new: LmdbStore) -> IdReader | None:
     """Read in steps the operation ids that the replica's next state machine would otherwise load in one turn."""
     try:
         await hosted.pages.fetch(new, expect_ids)

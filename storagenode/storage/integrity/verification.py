@@ -11,9 +11,9 @@ from typing import Final
 from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.storage.integrity.tallies import require_balanced
+from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.storage.row_sums import RowWalk
-from trizone.storagenode.storage.store import Store
 
 STEP_ROWS: Final = 768
 """About three milliseconds."""
@@ -26,7 +26,7 @@ class Verification:
     Deflated items are verified by the checksum of their stored bytes. Reads and the scrub also inflate them.
     """
 
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: LmdbStore) -> None:
         self._store = store
         self._begin()
 
@@ -52,7 +52,7 @@ def expect_step(verification: Verification | None, rows: int, probe: RowProbe) -
     probe.expect_walk(None if verification is None or verification.walk.void else verification.walk, rows)
 
 
-def require_intact(walk: RowWalk, store: Store) -> None:
+def require_intact(walk: RowWalk, store: LmdbStore) -> None:
     """Judge a complete walk. Raises StoreBroken if any row may be wrong, and CorruptItem if only known ones are."""
     found = walk.found
     require_balanced(found.balance)

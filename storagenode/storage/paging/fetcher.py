@@ -15,9 +15,9 @@ from typing import Final
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.tasks import Tasks
+from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.paging.lookups import Extent, StorePages
 from trizone.storagenode.storage.paging.probe import Forecast, RowProbe
-from trizone.storagenode.storage.store import Store
 
 LANES: Final = 3
 LANE_READS: Final = 16
@@ -87,7 +87,7 @@ class PageFetcher:
         clock: Clock,
         tasks: Tasks,
         executor: BlockingExecutor,
-        stores: Callable[[], Iterable[Store]],
+        stores: Callable[[], Iterable[LmdbStore]],
         on_wait: Callable[[], object],
         page_faults: Callable[[], int],
         memory_bytes: Callable[[], int] = lambda: 0,
@@ -144,7 +144,7 @@ class PageFetcher:
         return self._clock.boottime() - self._batches_begun[0] if self._batches_begun else 0.0
 
     def start(
-        self, store: Store, forecast: Forecast, purpose: FetchPurpose, on_done: Callable[[], object]
+        self, store: LmdbStore, forecast: Forecast, purpose: FetchPurpose, on_done: Callable[[], object]
     ) -> PageFetch | None:
         """Begin to fetch the pages of a forecast. Return None, and never call `on_done`, if none is missing.
 
@@ -156,7 +156,7 @@ class PageFetcher:
 
     def check(
         self,
-        store: Store,
+        store: LmdbStore,
         forecast: Forecast,
         purpose: FetchPurpose,
         on_done: Callable[[], object],
@@ -179,7 +179,7 @@ class PageFetcher:
             self._add_lane()
         return fetch
 
-    async def fetch(self, store: Store, forecast: Forecast, purpose: FetchPurpose = FetchPurpose.JOB) -> int:
+    async def fetch(self, store: LmdbStore, forecast: Forecast, purpose: FetchPurpose = FetchPurpose.JOB) -> int:
         """Wait for the pages of a forecast, and return the number of reads. It yields only if it must wait."""
         if not (self.is_cold or store.pages.checks_due):
             return 0
@@ -288,7 +288,7 @@ class PageLatch:
     def __init__(self) -> None:
         self._fetch: PageFetch | None = None
 
-    def opens(self, fetcher: PageFetcher, store: Store, forecast: Forecast, wake: Callable[[], object]) -> bool:
+    def opens(self, fetcher: PageFetcher, store: LmdbStore, forecast: Forecast, wake: Callable[[], object]) -> bool:
         """Return whether to take the step now. If not, `wake` is called when it can be taken."""
         if self._fetch is None:
             self._fetch = fetcher.start(store, forecast, FetchPurpose.JOB, wake)

@@ -12,6 +12,7 @@ from typing import Final, cast
 
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.integrity import tallies
+from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.paging.lookups import (
     EXTENT_PAGES_MAX,
     WALK_EXTENT_PAGES_MAX,
@@ -23,7 +24,7 @@ from trizone.storagenode.storage.paging.lookups import (
 )
 from trizone.storagenode.storage.paging.tree import VALUE_BYTES_MAX, group_range
 from trizone.storagenode.storage.row_sums import RowWalk
-from trizone.storagenode.storage.store import Applied, Store, StoreRows, WriteBatch
+from trizone.storagenode.storage.store import Applied, StoreRows, WriteBatch
 
 LOOKUPS_AT_ONCE: Final = 64
 """The lookups of one round, which takes a few milliseconds."""
@@ -41,7 +42,7 @@ _log = logging.getLogger(__name__)
 class RowProbe:
     """The search for the pages of one forecast. Call `next_extents`, and read those, until it `is_done`."""
 
-    def __init__(self, store: Store, forecast: Forecast) -> None:
+    def __init__(self, store: LmdbStore, forecast: Forecast) -> None:
         self.is_done = False
         self._store = store
         self._pages = store.pages
@@ -138,7 +139,7 @@ class RowProbe:
 class _RowsInMemory:
     """A view of a store in which a row is absent, and a range ends, where a page is missing."""
 
-    def __init__(self, store: Store, probe: RowProbe, has_pages: Callable[[list[RowLookup]], bool]) -> None:
+    def __init__(self, store: LmdbStore, probe: RowProbe, has_pages: Callable[[list[RowLookup]], bool]) -> None:
         self.keys, self.encrypted = store.keys, store.encrypted
         self._store = store
         self._probe = probe

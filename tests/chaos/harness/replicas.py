@@ -6,8 +6,8 @@ from pathlib import Path
 
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
-from trizone.storagenode.storage.store import Store
 
 
 def differing_replicas(data: Path, partitions: Container[int] | None = None) -> Iterator[str]:
@@ -37,7 +37,7 @@ def marks_left(data: Path) -> Iterator[str]:
             yield from (f"partition {partition}: {key.hex()} is marked" for key, _ in rows)
 
 
-def _stores(data: Path) -> Iterator[tuple[int, Store]]:
+def _stores(data: Path) -> Iterator[tuple[int, LmdbStore]]:
     for node in sorted((data / "nodes").iterdir()):
         stores = LmdbStores(LocalDisk(), str(node / "partitions"), str(node / "trash"), lambda: 0.0)
         for partition, replica in stores.existing():

@@ -20,7 +20,7 @@ from trizone.replication.messages import Entry
 from trizone.storagenode.state.partition import Answer, PartitionMachine, Propose
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.lmdb_store import LmdbStore, memory_store
-from trizone.storagenode.storage.store import Store, WriteBatch
+from trizone.storagenode.storage.store import WriteBatch
 
 type Write = tuple[str, str, int, dict[str, AttributeValue], bool]
 """Operation, partition key, sort key, attributes, and whether all writes up to here are applied then."""
@@ -42,7 +42,7 @@ writes = st.lists(
 
 
 @contextmanager
-def stores() -> Iterator[tuple[Store, Store]]:
+def stores() -> Iterator[tuple[LmdbStore, LmdbStore]]:
     with tempfile.TemporaryDirectory() as folder:
         lmdb = LmdbStore(folder, 1, 1)
         try:
@@ -90,14 +90,14 @@ def test_indexes_equal_their_table(done: list[Write], group: int) -> None:
         assert memory.applied() == lmdb.applied()
 
 
-def load_pk(store: Store, key: bytes) -> str:
+def load_pk(store: LmdbStore, key: bytes) -> str:
     stored = store.get(key)
     assert stored is not None
     pk: str = load(codec.body_of(stored))["pk"]["S"]
     return pk
 
 
-def follow(store: Store, log: list[Entry], group: int) -> None:
+def follow(store: LmdbStore, log: list[Entry], group: int) -> None:
     """Apply the log on another replica, so many entries at a time."""
     for at in range(0, len(log), group):
         PartitionMachine(store).apply(log[at : at + group])

@@ -13,7 +13,7 @@ from tests.support.opaque_rows import opaque_rows  # noqa: F401
 from tests.support.tiers import examples
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.lmdb_store import LmdbStore, memory_store
-from trizone.storagenode.storage.store import SCHEMA, Applied, OperationIdRow, Store, WriteBatch
+from trizone.storagenode.storage.store import SCHEMA, Applied, OperationIdRow, WriteBatch
 
 pytestmark = pytest.mark.extended
 
@@ -29,7 +29,7 @@ ranges = st.lists(st.tuples(short_keys, short_keys, st.booleans(), st.integers(0
 
 
 @contextmanager
-def both_stores() -> Iterator[tuple[Store, Store]]:
+def both_stores() -> Iterator[tuple[LmdbStore, LmdbStore]]:
     with tempfile.TemporaryDirectory() as folder:
         lmdb, memory = LmdbStore(folder, 1, 1), memory_store()
         try:

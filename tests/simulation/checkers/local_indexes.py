@@ -8,10 +8,11 @@ from trizone.dynamo.keys import HASH_SIZE, index_row_key
 from trizone.dynamo.table import Index, Table
 from trizone.dynamo.values import Item, dump, load
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.store import IndexCount, Store
+from trizone.storagenode.storage.lmdb_store import LmdbStore
+from trizone.storagenode.storage.store import IndexCount
 
 
-def index_differences(store: Store, table: Table) -> Iterator[str]:
+def index_differences(store: LmdbStore, table: Table) -> Iterator[str]:
     """What is wrong with the indexes in a partition's store."""
     rows, collections = recomputed(store, table)
     for number, expected in enumerate(rows, 1):
@@ -28,7 +29,7 @@ def index_differences(store: Store, table: Table) -> Iterator[str]:
         yield f"counts of indexes are {counts}, not {kept}"
 
 
-def recomputed(store: Store, table: Table) -> tuple[list[dict[bytes, bytes]], dict[bytes, int]]:
+def recomputed(store: LmdbStore, table: Table) -> tuple[list[dict[bytes, bytes]], dict[bytes, int]]:
     """The rows of each index, and the size of each item collection by hash, from the rows of the table."""
     rows: list[dict[bytes, bytes]] = [{} for _ in table.local_indexes]
     collections: dict[bytes, int] = {}

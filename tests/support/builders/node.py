@@ -30,7 +30,7 @@ from trizone.storagenode.core import identity
 from trizone.storagenode.node import Seams, StorageNode
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.orders import InitialState, founders
-from trizone.storagenode.storage.store import Store
+from trizone.storagenode.storage.lmdb_store import LmdbStore
 
 NODES = (1, 2, 3)
 PARTITION = 7
@@ -85,7 +85,12 @@ class LoneNode(StorageNode):
             self.peers.meet(other)
 
     def leader(
-        self, partition_id: int = PARTITION, table: Table = TABLE, store: Store | None = None, *, log_only_node: int = 0
+        self,
+        partition_id: int = PARTITION,
+        table: Table = TABLE,
+        store: LmdbStore | None = None,
+        *,
+        log_only_node: int = 0,
     ) -> HostedReplica:
         """Open a replica that serves and holds its lease. Its log begins after the state of `store`."""
         hosted = self._open(partition_id, table, store, self.identity.node, log_only_node)
@@ -99,7 +104,7 @@ class LoneNode(StorageNode):
         return hosted
 
     def follower(
-        self, partition_id: int = PARTITION, table: Table = TABLE, store: Store | None = None
+        self, partition_id: int = PARTITION, table: Table = TABLE, store: LmdbStore | None = None
     ) -> HostedReplica:
         """Open a replica that follows the first of the other nodes. Its log begins after the state of `store`."""
         hosted = self._open(partition_id, table, store, self._others[0])
@@ -107,7 +112,7 @@ class LoneNode(StorageNode):
         return hosted
 
     def _open(
-        self, partition_id: int, table: Table, store: Store | None, leader_node: int, log_only_node: int = 0
+        self, partition_id: int, table: Table, store: LmdbStore | None, leader_node: int, log_only_node: int = 0
     ) -> HostedReplica:
         """Open a replica that has voted for the one on `leader_node`, in a new epoch."""
         record = _partition_record(partition_id, table, log_only_node)

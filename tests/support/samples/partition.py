@@ -14,8 +14,7 @@ from trizone.dynamo.values import AttributeValue, Item, dump, load
 from trizone.replication.messages import FIRST_OF_EPOCH, NORMAL, Entry
 from trizone.storagenode.state.commands import codec as commands
 from trizone.storagenode.state.partition import Answer, PartitionMachine, Propose, Repeat
-from trizone.storagenode.storage.lmdb_store import memory_store
-from trizone.storagenode.storage.store import Store
+from trizone.storagenode.storage.lmdb_store import LmdbStore, memory_store
 
 TABLE = Table(
     id=7,
@@ -51,7 +50,7 @@ def key(pk: str, sk: int) -> bytes:
 class Leader:
     """Decides and applies, with positions counted up as a log would."""
 
-    def __init__(self, store: Store | None = None, table: Table = TABLE, **options: int) -> None:
+    def __init__(self, store: LmdbStore | None = None, table: Table = TABLE, **options: int) -> None:
         self.store = store or memory_store()
         self.partition = PartitionMachine(self.store, **options)
         self.position = self.partition.applied.position

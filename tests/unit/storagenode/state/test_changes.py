@@ -15,18 +15,18 @@ from trizone.storagenode.state.changes.readers import ChangeReaders, Fill, index
 from trizone.storagenode.state.commands.indexes import encode_read, encode_touch
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.store import Store
+from trizone.storagenode.storage.lmdb_store import LmdbStore
 
 READER = index_reader(70)
 
 
-def changes(store: Store) -> list[tuple[int, int, ChangeRow]]:
+def changes(store: LmdbStore) -> list[tuple[int, int, ChangeRow]]:
     """All change rows, with position and number."""
     found = store.rows(layout.CHANGE, layout.prefix_end(layout.CHANGE))
     return [(*layout.change_place(place), decode_change(row)) for place, row in found]
 
 
-def images(store: Store) -> list[tuple[int, Item | None, Item | None]]:
+def images(store: LmdbStore) -> list[tuple[int, Item | None, Item | None]]:
     """Position, item before and item after of all changes."""
     shown = []
     for position, _, row in changes(store):

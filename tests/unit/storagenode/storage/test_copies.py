@@ -13,13 +13,8 @@ from tests.unit.storagenode.storage.stores import make_stores
 from trizone.cluster.runtime.imports import without_garbage_collection
 from trizone.migration.old_snapshots import Unpacker
 from trizone.storagenode.storage import lmdb_generation
-from trizone.storagenode.storage.store import (
-    Applied,
-    StoreBroken,
-    StoreError,
-    Stores,
-    WriteBatch,
-)
+from trizone.storagenode.storage.store import Applied, StoreBroken, StoreError, WriteBatch
+from trizone.storagenode.storage.stores import Stores
 
 
 @pytest.fixture

@@ -10,10 +10,11 @@ import pytest
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.dynamo import codec
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.lmdb_store import memory_store
+from trizone.storagenode.storage.lmdb_store import LmdbStore, memory_store
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.row_sums import ALL, RowWalk, is_summed, sum_of, verify_row
-from trizone.storagenode.storage.store import Applied, Store, StoreBroken, Stores, WriteBatch
+from trizone.storagenode.storage.store import Applied, StoreBroken, WriteBatch
+from trizone.storagenode.storage.stores import Stores
 
 EVERYTHING = 1 << 30
 
@@ -24,7 +25,7 @@ def stores(tmp_path: Path) -> Stores:
 
 
 @pytest.fixture(params=["open", "begin"])
-def store(request: pytest.FixtureRequest, stores: Stores) -> Store:
+def store(request: pytest.FixtureRequest, stores: Stores) -> LmdbStore:
     return getattr(stores, request.param)(1, 2)
 
 
@@ -32,7 +33,7 @@ def stored(key: bytes, body: bytes, position: int = 1) -> bytes:
     return codec.encode(key, body, codec.ItemHeader(0, 0, len(body), position, position))
 
 
-def write(store: Store, *puts: tuple[bytes, bytes | None], ids: tuple[int, ...] = ()) -> None:
+def write(store: LmdbStore, *puts: tuple[bytes, bytes | None], ids: tuple[int, ...] = ()) -> None:
     position = store.applied().position + 1
     batch = WriteBatch(Applied(position))
     for key, body in puts:
@@ -41,7 +42,7 @@ def write(store: Store, *puts: tuple[bytes, bytes | None], ids: tuple[int, ...] 
     store.write(batch)
 
 
-def walk(store: Store, rows_max: int = EVERYTHING, between: Callable[[int], None] = lambda _: None) -> RowWalk:
+def walk(store: LmdbStore, rows_max: int = EVERYTHING, between: Callable[[int], None] = lambda _: None) -> RowWalk:
     """A whole walk; `between` is called in the middle of each slice and after it."""
     made, step = store.begin_walk(), 0
     while not made.whole:
@@ -66,7 +67,7 @@ def test_the_sum_follows_from_the_rows_alone(stores: Stores) -> None:
     assert one.row_sum() == other.row_sum() == sum_of(one.rows(*ALL))
 
 
-def test_a_walk_among_writes_gives_the_sum_that_is_kept(store: Store) -> None:
+def test_a_walk_among_writes_gives_the_sum_that_is_kept(store: LmdbStore) -> None:
     random = Random(7)
     keys = [b"%03d" % number for number in range(60)]
 

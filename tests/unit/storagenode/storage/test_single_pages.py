@@ -8,9 +8,10 @@ from random import Random
 import pytest
 
 from trizone.cluster.runtime.local_disk import LocalDisk, LocalFile
+from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.single_pages import ROOM_BYTES, RoomAhead, write_pages
-from trizone.storagenode.storage.store import Applied, Store, WriteBatch
+from trizone.storagenode.storage.store import Applied, WriteBatch
 from trizone.storagenode.storage.store_folder import StoreFolder
 
 PAGE = mmap.PAGESIZE
@@ -31,7 +32,7 @@ def written(monkeypatch: pytest.MonkeyPatch) -> list[tuple[int, int]]:
     return ranges
 
 
-def grow(store: Store, bytes_: int) -> dict[bytes, bytes]:
+def grow(store: LmdbStore, bytes_: int) -> dict[bytes, bytes]:
     """Write items of so many bytes in all."""
     dice, rows = Random(store.applied().position), dict[bytes, bytes]()
     for position in range(store.applied().position + 1, store.applied().position + 1 + bytes_ // 100_000):

@@ -13,16 +13,8 @@ from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.lmdb_store import LmdbStore, memory_store
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.memory_environment import BYTES_MAX
-from trizone.storagenode.storage.store import (
-    SCHEMA,
-    Applied,
-    IndexCount,
-    OperationIdRow,
-    Store,
-    StoreBroken,
-    Stores,
-    WriteBatch,
-)
+from trizone.storagenode.storage.store import SCHEMA, Applied, IndexCount, OperationIdRow, StoreBroken, WriteBatch
+from trizone.storagenode.storage.stores import Stores
 from trizone.storagenode.storage.trash import TRASH_SECONDS
 
 
@@ -32,17 +24,17 @@ def stores(tmp_path: Path) -> Stores:
 
 
 @pytest.fixture(params=["open", "begin"])
-def store(request: pytest.FixtureRequest, stores: Stores) -> Store:
+def store(request: pytest.FixtureRequest, stores: Stores) -> LmdbStore:
     return getattr(stores, request.param)(1, 2)
 
 
-def test_an_empty_store_has_applied_nothing(store: Store) -> None:
+def test_an_empty_store_has_applied_nothing(store: LmdbStore) -> None:
     assert store.applied() == Applied(0, 0, 0, 0, 0)
     assert keys(store) == keys(store, reverse=True) == []
     assert (store.get(b"a"), store.meta(b"schema"), list(store.operation_ids())) == (None, None, [])
 
 
-def test_items_are_put_replaced_and_deleted(store: Store) -> None:
+def test_items_are_put_replaced_and_deleted(store: LmdbStore) -> None:
     put(store, a=b"1", b=b"2")
     put(store, a=b"3", b=None, never=None)
     assert list(store.scan(b"", b"")) == [(b"a", b"3")]
@@ -61,13 +53,13 @@ def test_items_are_put_replaced_and_deleted(store: Store) -> None:
         (b"d", b"", []),
     ],
 )
-def test_a_range_is_scanned_both_ways(store: Store, start: bytes, end: bytes, expected: list[bytes]) -> None:
+def test_a_range_is_scanned_both_ways(store: LmdbStore, start: bytes, end: bytes, expected: list[bytes]) -> None:
     put(store, a=b"", b=b"", bb=b"", c=b"")
     assert keys(store, start, end) == expected
     assert keys(store, start, end, reverse=True) == expected[::-1]
 
 
-def test_other_rows_never_show_among_items(store: Store) -> None:
+def test_other_rows_never_show_among_items(store: LmdbStore) -> None:
     store.write(
         WriteBatch(
             Applied(1),
@@ -81,12 +73,12 @@ def test_other_rows_never_show_among_items(store: Store) -> None:
     assert keys(store, reverse=True) == [b"\xff" * 40, b""]
 
 
-def changes_left(store: Store) -> list[tuple[int, int]]:
+def changes_left(store: LmdbStore) -> list[tuple[int, int]]:
     """Position and number of every change row."""
     return [layout.change_place(key) for key, _ in store.rows(layout.CHANGE, layout.prefix_end(layout.CHANGE))]
 
 
-def test_change_rows_are_in_order_and_go_when_all_have_read_them(store: Store) -> None:
+def test_change_rows_are_in_order_and_go_when_all_have_read_them(store: LmdbStore) -> None:
     places = [(1, 0), (1, 1), (255, 0), (256, 0), (256, 1), (1 << 40, 0)]
     store.write(WriteBatch(Applied(1 << 40), {b"k": b"v"}, changes=[(*place, b"row") for place in reversed(places)]))
     assert changes_left(store) == places
@@ -97,7 +89,7 @@ def test_change_rows_are_in_order_and_go_when_all_have_read_them(store: Store) -
     assert keys(store) == [b"k"]
 
 
-def test_a_write_forgets_more_change_rows_than_it_adds_but_not_all_at_once(store: Store) -> None:
+def test_a_write_forgets_more_change_rows_than_it_adds_but_not_all_at_once(store: LmdbStore) -> None:
     many = 3 * layout.FORGOTTEN_ROWS_MAX
     store.write(WriteBatch(Applied(many), changes=[(position, 0, b"row") for position in range(1, many + 1)]))
     added = [(many + 1, number, b"row") for number in range(10)]
@@ -106,7 +98,7 @@ def test_a_write_forgets_more_change_rows_than_it_adds_but_not_all_at_once(store
 
 
 @pytest.mark.parametrize("reverse", [False, True])
-def test_local_indexes_are_apart_from_items_and_each_other(store: Store, reverse: bool) -> None:
+def test_local_indexes_are_apart_from_items_and_each_other(store: LmdbStore, reverse: bool) -> None:
     entries: dict[bytes, bytes | None] = {
         layout.index_key(number, key): b"%d" % number for number in (1, 2, 255, 256) for key in (b"a", b"b", b"\xff")
     }
@@ -120,7 +112,7 @@ def test_local_indexes_are_apart_from_items_and_each_other(store: Store, reverse
         assert middle == [key for key in expected if key == b"b"]
 
 
-def test_sizes_of_item_collections(store: Store) -> None:
+def test_sizes_of_item_collections(store: LmdbStore) -> None:
     one, other = b"1" * 16, b"2" * 16
     store.write(WriteBatch(Applied(1), collections={one: 5, other: 11 << 30}))
     assert [store.collection_size(hash_) for hash_ in (one, other, b"3" * 16)] == [5, 11 << 30, 0]
@@ -137,7 +129,7 @@ def test_counts_of_local_indexes_are_kept_with_the_applied_position(stores: Stor
     assert stores.open(1, 2).applied() == applied
 
 
-def test_a_scan_sees_one_moment(store: Store) -> None:
+def test_a_scan_sees_one_moment(store: LmdbStore) -> None:
     put(store, a=b"1", b=b"1", c=b"1")
     with closing(store.scan(b"", b"")) as rows:
         assert next(rows) == (b"a", b"1")
@@ -160,14 +152,14 @@ def test_the_applied_position_and_metadata_survive_a_reopening(stores: Stores) -
     again.close()
 
 
-def test_the_applied_position_never_moves_back(store: Store) -> None:
+def test_the_applied_position_never_moves_back(store: LmdbStore) -> None:
     store.write(WriteBatch(Applied(7)))
     with pytest.raises(ValueError, match="applied"):
         store.write(WriteBatch(Applied(6), {b"a": b"1"}))
     assert (store.applied().position, store.get(b"a")) == (7, None)
 
 
-def test_a_key_of_the_largest_size_fits_and_a_longer_one_keeps_nothing_of_its_batch(store: Store) -> None:
+def test_a_key_of_the_largest_size_fits_and_a_longer_one_keeps_nothing_of_its_batch(store: LmdbStore) -> None:
     longest = b"k" * (layout.KEY_BYTES_MAX - 1)
     store.write(WriteBatch(Applied(1), {longest: b"1"}))
     with pytest.raises(ValueError, match="key"):
@@ -175,13 +167,13 @@ def test_a_key_of_the_largest_size_fits_and_a_longer_one_keeps_nothing_of_its_ba
     assert (store.get(longest), store.get(b"a"), store.applied().position) == (b"1", None, 1)
 
 
-def test_a_stored_item_of_half_a_megabyte_comes_back(store: Store) -> None:
+def test_a_stored_item_of_half_a_megabyte_comes_back(store: LmdbStore) -> None:
     value = Random(1).randbytes(500_000)
     put(store, a=value)
     assert store.get(b"a") == value
 
 
-def test_operation_ids_come_back_in_order_and_old_ones_go_a_few_at_a_time(store: Store) -> None:
+def test_operation_ids_come_back_in_order_and_old_ones_go_a_few_at_a_time(store: LmdbStore) -> None:
     per_write = layout.FORGOTTEN_ROWS_MAX
     rows = [OperationIdRow(1000 + n, (n + 1, 1 << 63), (1 + 2 * n, 2 + 2 * n)) for n in range(per_write + 10)]
     for row in rows:
@@ -198,7 +190,7 @@ def test_operation_ids_come_back_in_order_and_old_ones_go_a_few_at_a_time(store:
     assert list(store.operation_ids()) == []
 
 
-def test_a_batch_is_made_step_by_step(store: Store) -> None:
+def test_a_batch_is_made_step_by_step(store: LmdbStore) -> None:
     batch = WriteBatch()
     batch.items.update({b"a": b"1", b"b": None})
     batch.meta[SCHEMA] = b"v1"
@@ -209,7 +201,7 @@ def test_a_batch_is_made_step_by_step(store: Store) -> None:
     assert list(store.operation_ids()) == [OperationIdRow(1000, (9,), (4,))]
 
 
-def test_entries_without_ids_leave_no_row(store: Store) -> None:
+def test_entries_without_ids_leave_no_row(store: LmdbStore) -> None:
     batch = WriteBatch(Applied(2))
     batch.set_operation_ids(1000, [], [])
     store.write(batch)
@@ -297,7 +289,7 @@ def test_a_store_without_a_folder_stays_in_memory_at_any_size(tmp_path: Path, mo
     assert (keys(store), store.checkpoints, list(tmp_path.iterdir())) == ([b"a", b"b"], None, [])
 
 
-def test_rows_of_other_kinds_are_found_by_their_whole_keys(store: Store) -> None:
+def test_rows_of_other_kinds_are_found_by_their_whole_keys(store: LmdbStore) -> None:
     ages = {layout.token_age_key(position): b"%d" % position for position in (9, 256, 1)}
     store.write(WriteBatch(Applied(1), {b"item": b""}, rows={layout.pending_key(b"a"): b"mark", **ages}))
     assert store.row(layout.pending_key(b"a")) == b"mark"
