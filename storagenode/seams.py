@@ -13,7 +13,7 @@ from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.wire.common_pb2 import ExpiringCertificate
 from trizone.storagenode.replicas.error_log import tell_tests
 from trizone.storagenode.storage.checkpoints.schedule import Schedule
-from trizone.storagenode.storage.stores import Stores
+from trizone.storagenode.storage.lmdb_stores import LmdbStores
 
 
 @dataclass(frozen=True)
@@ -22,7 +22,7 @@ class Seams:
 
     clock: Clock
     disk: Disk
-    stores: Stores
+    stores: LmdbStores
     transport: Transport
     random: RandomSource
     log_executor: BlockingExecutor

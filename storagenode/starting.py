@@ -34,8 +34,8 @@ from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.storage import stop_files
 from trizone.storagenode.storage.custody import Custody, Ids
 from trizone.storagenode.storage.integrity.crash_file import forget_crash, suspects_pages
+from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.stop_files import LastStop
-from trizone.storagenode.storage.stores import Stores
 
 FULL_RETRY_INTERVAL_S: Final = 1.0
 """Between two tries to start on a full disk."""
@@ -44,7 +44,7 @@ _log = logging.getLogger(__name__)
 
 
 def open_log(
-    disk: Disk, settings: StorageNodeSettings, identity: Identity, stores: Stores, counts: FlushCounts
+    disk: Disk, settings: StorageNodeSettings, identity: Identity, stores: LmdbStores, counts: FlushCounts
 ) -> tuple[NodeLog, Recovered, LastStop]:
     """Read the shutdown markers, and recover the log. Raises LogError, OSError."""
     data = settings.data
@@ -75,7 +75,7 @@ def open_log(
 
 
 def review_stores(
-    disk: Disk, data: str, stop: LastStop, recovered: Recovered, stores: Stores, custody: Custody
+    disk: Disk, data: str, stop: LastStop, recovered: Recovered, stores: LmdbStores, custody: Custody
 ) -> None:
     """Return the stores to their checkpoints, discard the untrusted ones, and record this start. Raises OSError.
 

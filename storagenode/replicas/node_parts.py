@@ -18,7 +18,7 @@ from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hand_overs import HandOvers
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.replicas.replacing.replacer import Replacer
-from trizone.storagenode.storage.stores import Stores
+from trizone.storagenode.storage.lmdb_stores import LmdbStores
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -32,7 +32,7 @@ class NodeParts(ReplicaContext):
     transport: Transport
     executor: BlockingExecutor
     level: LoadGauge  # tells jobs when to yield to clients
-    stores: Stores
+    stores: LmdbStores
     old_snapshots: SnapshotFolder
     reader: EntryReader
     counts: FlushCounts

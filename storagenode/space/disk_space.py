@@ -19,7 +19,7 @@ from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.settings import FIRST_LOG_SEGMENT_BYTES, StorageNodeSettings
 from trizone.storagenode.core.store_errors import is_out_of_space
 from trizone.storagenode.space.growth import DiskBudget
-from trizone.storagenode.storage.stores import Stores
+from trizone.storagenode.storage.lmdb_stores import LmdbStores
 
 AMPLE_BYTES: Final = 1 << 30
 RECLAIM_SECONDS: Final = 1.0
@@ -40,7 +40,7 @@ _log = logging.getLogger(__name__)
 class DiskSpace:
     """The space on a node's disk. `free` and `short` are as of the last `measure`."""
 
-    def __init__(self, settings: StorageNodeSettings, disk: Disk, stores: Stores, clock: Clock) -> None:
+    def __init__(self, settings: StorageNodeSettings, disk: Disk, stores: LmdbStores, clock: Clock) -> None:
         self.free = settings.disk_reserve_bytes
         self.short = False
         self.short_since = 0.0

@@ -31,7 +31,7 @@ from trizone.storagenode.replicas.replacing.replacer import HalfReplaced, Replac
 from trizone.storagenode.state.lineage import Birth, SealCommand, birth_batch
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.custody import base_position
-from trizone.storagenode.storage.stores import Staged
+from trizone.storagenode.storage.swap import Staged
 
 INHERITED: Final = frozenset(layout.VERSIONS) - {layout.CHANGE}
 """The kinds of rows that children inherit."""

@@ -22,7 +22,7 @@ from trizone.storagenode.replicas.replacing.replacer import Replacement
 from trizone.storagenode.state.lineage import release_batch
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.custody import base_position, is_settled
-from trizone.storagenode.storage.stores import Staged
+from trizone.storagenode.storage.swap import Staged
 
 KEPT: Final = frozenset({layout.META, layout.CHANGE})
 """The kinds of rows that a released replica keeps."""

@@ -23,9 +23,9 @@ from trizone.storagenode.log.recovered import log_continues
 from trizone.storagenode.storage.checkpoints.record import CheckpointKind
 from trizone.storagenode.storage.generations import Choice, Ids
 from trizone.storagenode.storage.lmdb_store import LmdbStore
+from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.stop_files import LastStop
 from trizone.storagenode.storage.store import StoreBroken, StoreError
-from trizone.storagenode.storage.stores import Stores
 
 __all__ = ["Custody", "Held", "Ids", "base_position", "is_settled"]
 
@@ -53,7 +53,7 @@ def is_settled(store: LmdbStore) -> bool:
 class Custody:
     """Guards the durable states of one node's replicas. Methods that take `Ids` block, and need the store closed."""
 
-    def __init__(self, stores: Stores, log: NodeLog) -> None:
+    def __init__(self, stores: LmdbStores, log: NodeLog) -> None:
         self._stores = stores
         self._log = log
         self.suspects: dict[Ids, str] = {}

@@ -1,4 +1,4 @@
-"""Builds a new generation of a replica's store beside the present one, and lets it take over (`stores.Generation`).
+"""Builds a new generation of a replica's store beside the present one, and lets it take over (`swap.Swap`).
 
 It begins empty, or as a copy: LMDB's own pages, which are written as they are, or rows, which are appended to a new
 environment. `generations.py` says what a power cut leaves at each step.
@@ -23,7 +23,10 @@ from trizone.storagenode.storage.store_folder import StoreFolder
 
 
 class LmdbGeneration:
-    """One new generation. It owns the new store until the swap, and the former one afterwards."""
+    """One new generation. It owns the new store until the swap, and the former one afterwards.
+
+    The calls that fill and open it block, and raise OSError or StoreError.
+    """
 
     def __init__(
         self, disk: Disk, generations: Generations, ids: Ids, open_store: Callable[[str, bool], LmdbStore]
@@ -69,7 +72,7 @@ class LmdbGeneration:
             self.read_at(offset, 1)
 
     def append_rows(self, rows: list[Row]) -> None:
-        """Append rows to the new environment, which fills each page."""
+        """Instead of pages, append rows as they are stored, in the order of their keys. That fills each page."""
         with self._lock:
             self._require_building()
             if self._loading is None:
@@ -90,7 +93,7 @@ class LmdbGeneration:
             raise StoreBroken("a new store was discarded")
 
     def open(self) -> LmdbStore:
-        """Open the store that was written."""
+        """Open the store that was written. Raises StoreBroken if it is no copy of the partition."""
         return self._open(copied=True)
 
     def open_empty(self) -> LmdbStore:

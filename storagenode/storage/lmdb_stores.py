@@ -1,8 +1,7 @@
 """The folders of a node's stores: where each replica's LMDB environment lies, and the trash for dropped ones.
 
-This implements `stores.Stores`. A new store *begins* in memory and gets its folder only later; a file lists such
-stores, so that a restart can check them against the log. A replacement is a new *generation* (`generations.py`). A
-*checkpoint* is the synced state to which a start returns a store.
+A new store *begins* in memory and gets its folder only later; a file lists such stores, so that a restart can check
+them against the log. A replacement is a new *generation* (`generations.py`).
 """
 
 import errno
@@ -32,13 +31,17 @@ from trizone.storagenode.storage.trash import Trash
 
 
 class LmdbStores:
-    """The environments of a node, one folder each under `directory`."""
+    """The environments of a node, one folder each under `directory`. Calls that use the disk raise OSError.
+
+    Only `custody.py` may call the methods that destroy or roll back a state.
+    """
 
     def __init__(
         self, disk: Disk, directory: str, trash: str, wall: Callable[[], float], *, syncs: bool = True
     ) -> None:
         """`disk` must be the real one (`LocalDisk`), since LMDB bypasses it. `wall`: the wall clock."""
         self.large = LargeStores()
+        """The node sets it before it opens any store."""
         self._disk = disk
         self._directory = directory
         self._syncs = syncs
@@ -48,7 +51,7 @@ class LmdbStores:
         self._begun = BegunStores(disk, f"{directory}.begun")
 
     def open(self, partition: int, replica: int) -> LmdbStore:
-        """The store of a replica, empty if there was none."""
+        """The store of a replica, empty if there was none. Raises StoreBroken, StoreFull."""
         path = self._path(partition, replica)
         if not self._disk.exists(path):
             # Created with the first replica, after the data folder's owner has been checked.
@@ -71,7 +74,7 @@ class LmdbStores:
         return store
 
     def begin(self, partition: int, replica: int) -> LmdbStore:
-        """An empty store in memory, for a replica that has none."""
+        """An empty store in memory, for a new replica whose first log record is durable. Waits for no sync."""
         self._begun.add(partition, replica)
         path = self._path(partition, replica)
         return LmdbStore(path, partition, replica, later_on=self._disk, syncs=self._syncs, large=self.large)
@@ -83,7 +86,10 @@ class LmdbStores:
         return store
 
     def reopen(self, partition: int, replica: int, *, trusts_cache: bool = False) -> LmdbStore:
-        """Return a closed store to its checkpoint, check its pages, by default as the disk has them, and open it."""
+        """Return a closed store to its checkpoint, check its pages, by default as the disk has them, and open it.
+
+        A generation that was not chosen gives way to the former one. Raises StoreError.
+        """
         self._generations.fall_back((partition, replica))
         if not self._disk.exists(f"{(path := self._path(partition, replica))}/{DATA_FILE}"):
             raise StoreBroken("its file is missing")
@@ -95,7 +101,7 @@ class LmdbStores:
         return self._open(partition, replica)
 
     def has_begun(self, partition: int, replica: int) -> bool:
-        """Whether the replica's store began in memory, in this run or an earlier one."""
+        """Whether the replica's store began in memory, in this run or an earlier one, and was not retired since."""
         return (partition, replica) in self._begun.slots
 
     def exists(self, partition: int, replica: int) -> bool:
@@ -110,7 +116,7 @@ class LmdbStores:
         return sorted({*self._begun.slots, *chosen, *self._generations.settled()})
 
     def stage(self, partition: int, replica: int) -> LmdbGeneration:
-        """Begin a new generation, outside the replica's folder, which a drop may remove meanwhile."""
+        """Begin a new generation, outside the replica's folder, which may be missing, or be dropped meanwhile."""
 
         def open_store(path: str, copied: bool) -> LmdbStore:
             return LmdbStore(
@@ -125,7 +131,7 @@ class LmdbStores:
 
     @property
     def has_unused(self) -> bool:
-        """Whether a former generation waits for its deletion."""
+        """Whether a former generation waits for its deletion; from memory."""
         return self._generations.has_unused
 
     def delete_unused(self) -> None:
@@ -141,7 +147,7 @@ class LmdbStores:
             return 0
 
     def structural_damage(self, partition: int, replica: int) -> str:
-        """The first fault in a closed store's pages, or empty."""
+        """The first fault in a closed store's pages, which could crash the process; or empty."""
         return structural_damage(self._path(partition, replica))
 
     def roll_back(self, partition: int, replica: int) -> bool:
@@ -172,7 +178,7 @@ class LmdbStores:
         remove_half_restored(self._disk, (self._path(*ids) for ids in self.existing()))
 
     def retire(self, partition: int, replica: int) -> None:
-        """Move a closed store to the trash. Delete it if the disk has no space even for that."""
+        """Move a closed store, if there is one, to the trash. Delete it if the disk has no space even for that."""
         self._begun.remove(partition, replica)
         self._generations.abandon_successors((partition, replica))
         path = self._path(partition, replica)
@@ -194,7 +200,7 @@ class LmdbStores:
 
     @property
     def trash_bytes(self) -> int:
-        """The size of the trash."""
+        """The size of the trash; from memory."""
         return self._trash.size
 
     def empty_trash(self, needed: int = 0, *, by_age: bool = True) -> None:

@@ -10,8 +10,8 @@ from typing import Final
 
 from trizone.cluster.wire.replication_pb2 import SnapshotReply
 from trizone.storagenode.storage.file_pieces import FileCheck, is_piece
+from trizone.storagenode.storage.lmdb_generation import LmdbGeneration
 from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES
-from trizone.storagenode.storage.stores import Generation
 
 IDLE_WRITE_BACK_BYTES: Final = 16 << 20
 """So much may be unwritten while no client waits for the log's syncs. Small portions halve a disk's speed."""
@@ -21,7 +21,7 @@ _BLANK: Final = bytes(PAGESIZE)
 class ReceivedFile:
     """A file of `size` bytes that is arriving. Its methods block, and raise OSError, or StoreBroken for damage."""
 
-    def __init__(self, generation: Generation, size: int) -> None:
+    def __init__(self, generation: LmdbGeneration, size: int) -> None:
         self._generation = generation
         self._size = size
         self._check = FileCheck(size)

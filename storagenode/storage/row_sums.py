@@ -18,7 +18,7 @@ from contextlib import closing
 from dataclasses import dataclass
 from hashlib import blake2b
 from math import inf
-from typing import Final, Protocol
+from typing import Final
 from weakref import WeakSet
 
 from trizone.dynamo import codec
@@ -29,6 +29,7 @@ from trizone.storagenode.storage.deflated_rows import inflate, intact_item_heade
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys, record_in
 from trizone.storagenode.storage.integrity.tallies import BALANCE_SHIFT
 from trizone.storagenode.storage.paging.lookups import RowLookup, RowRange
+from trizone.storagenode.storage.store import StoreRows
 
 _PERSON: Final = b"trizone rows 1"
 """BLAKE2b's personalisation: these hashes are like no others. The number is the version of what is hashed."""
@@ -240,12 +241,6 @@ class RowWalk:
 DAMAGED_TOLD_MAX: Final = 3
 
 
-class _OpenedStore(Protocol):
-    def row(self, key: bytes) -> bytes | None: ...
-
-    def rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes]]: ...
-
-
 class RowSum:
     """The kept sum of one store, and the walks that follow its writes."""
 
@@ -299,7 +294,7 @@ class RowSum:
                 walk.moved(changes)
 
 
-def load_sum(store: _OpenedStore, position: int) -> RowSum:
+def load_sum(store: StoreRows, position: int) -> RowSum:
     """The sum of a store that has just been opened at `position`. Raises StoreBroken."""
     if (encrypted := store.row(layout.ENCRYPTION_KEY)) is not None:
         record_in(encrypted)  # raises if the row's plain part is damaged

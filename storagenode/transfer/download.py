@@ -14,10 +14,10 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.walking import RowsDamaged, require_whole
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.lmdb_generation import LmdbGeneration
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.received_file import ReceivedFile
 from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES, Manifest
-from trizone.storagenode.storage.stores import Generation
 
 KEYS_TIMEOUT_S: Final = 2.0
 """How long the verification waits for encryption keys that are on their way, as after a start."""
@@ -32,7 +32,7 @@ class Download:
     """
 
     def __init__(
-        self, parts: NodeParts, node: int, offer: SnapshotReply, manifest: Manifest, generation: Generation
+        self, parts: NodeParts, node: int, offer: SnapshotReply, manifest: Manifest, generation: LmdbGeneration
     ) -> None:
         self.node = node
         """That of the source."""

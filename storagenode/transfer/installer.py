@@ -25,7 +25,7 @@ from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.replacer import HalfReplaced, Replacement
 from trizone.storagenode.replicas.walking import RowsDamaged
 from trizone.storagenode.state.lineage import Lineage, load_lineage
-from trizone.storagenode.storage.stores import Staged
+from trizone.storagenode.storage.swap import Staged
 from trizone.storagenode.transfer.calls import SourceCalls
 from trizone.storagenode.transfer.download import Download
 from trizone.storagenode.transfer.fetch import POLL_INTERVAL_S, Fetch, FetchOutcome, is_wanted

@@ -28,7 +28,7 @@ from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.custody import Custody, Ids, base_position
 from trizone.storagenode.storage.formats import StoreUnknown
 from trizone.storagenode.storage.lmdb_store import LmdbStore
-from trizone.storagenode.storage.stores import Staged
+from trizone.storagenode.storage.swap import Staged
 
 KEYS_TIMEOUT_S: Final = 2.0
 """How long to wait for encryption keys that are on their way. Without them, the scrub verifies the rows later."""

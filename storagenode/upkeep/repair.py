@@ -31,7 +31,7 @@ from trizone.storagenode.replicas.replacing.state import StorePhase
 from trizone.storagenode.replicas.walking import RowsDamaged, require_whole
 from trizone.storagenode.splits.participants import Participants
 from trizone.storagenode.storage.store import StoreError
-from trizone.storagenode.storage.stores import Staged
+from trizone.storagenode.storage.swap import Staged
 from trizone.storagenode.transfer.fetch import FetchOutcome
 from trizone.storagenode.transfer.installer import Installer
 from trizone.storagenode.upkeep.reopening import Reopening

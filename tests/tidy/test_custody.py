@@ -9,10 +9,10 @@ from tests.support.sources import PACKAGES, python_files, tree
 
 CUSTODY = "storagenode/storage/custody.py"
 KEEPING, STORES = "storagenode/storage/checkpoints/keeping.py", "storagenode/storage/lmdb_stores.py"
-OLD_STORES, NODE_FOLDER = "trizone/migration/old_stores.py", "trizone/migration/node_folder.py"
+OLD_STORES = "trizone/migration/old_stores.py"
 GUARDED = {
     # A use, as a pattern of its source text, and the files that implement it for `Custody`.
-    r".*stores(\(.*\))?\.(discard|retire|move_out|roll_back|reopen|adopt|forget_checkpoint)": {OLD_STORES, NODE_FOLDER},
+    r".*stores(\(.*\))?\.(discard|retire|move_out|roll_back|reopen|adopt|forget_checkpoint)": {OLD_STORES},
     r"remove_record": {KEEPING, STORES},
     r"roll_back|write_metas": {STORES, "storagenode/storage/checkpoints/record.py"},
     r"(?!.*custody\.).*\.base_position =": {KEEPING},

@@ -3,13 +3,6 @@
 from collections.abc import Iterable
 
 from trizone.cluster.runtime.disk import Disk
-from trizone.storagenode.storage.stores import Stores
-
-
-def forget_checkpoints(stores: Stores) -> None:
-    """Remove the records that a release without checkpoints may have outdated."""
-    for ids in stores.existing():
-        stores.forget_checkpoint(*ids)
 
 
 def remove_half_restored(disk: Disk, store_folders: Iterable[str]) -> None:

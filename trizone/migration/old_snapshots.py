@@ -19,9 +19,9 @@ import msgspec
 
 from trizone.cluster.wire.replication_pb2 import SnapshotReply
 from trizone.storagenode.storage.integrity.verified_reads import Row
+from trizone.storagenode.storage.lmdb_generation import LmdbGeneration
 from trizone.storagenode.storage.snapshot_manifest import Manifest
 from trizone.storagenode.storage.store import SYNC_BYTES, StoreBroken
-from trizone.storagenode.storage.stores import Generation
 
 PACKED_MAGIC: Final = b"TzR\x01"
 """Ends in the version of the format."""
@@ -33,7 +33,7 @@ _decode_block: Final = msgspec.msgpack.Decoder(list[Row]).decode
 class SnapshotUnpacker:
     """Pass each chunk to `write`, run `finish`, and then open the generation. Both raise OSError, StoreError."""
 
-    def __init__(self, generation: Generation, manifest: Manifest) -> None:
+    def __init__(self, generation: LmdbGeneration, manifest: Manifest) -> None:
         self._generation = generation
         self._manifest = manifest
         self._packed: Unpacker | None = None

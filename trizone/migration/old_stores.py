@@ -24,8 +24,8 @@ from trizone.storagenode.replicas.health_file import load_healths, save_healths
 from trizone.storagenode.storage.checkpoints.record import CheckpointKind
 from trizone.storagenode.storage.formats import StoreUnknown
 from trizone.storagenode.storage.generations import Ids
+from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.stop_files import LastStop
-from trizone.storagenode.storage.stores import Stores
 
 _log = logging.getLogger(__name__)
 
@@ -40,8 +40,20 @@ class _Verdict(Enum):
     """It is missing, torn by a power cut or a failed sync, or older than the start of its log."""
 
 
+def forget_checkpoints(stores: LmdbStores) -> None:
+    """Remove the records that a release without checkpoints may have outdated."""
+    for ids in stores.existing():
+        stores.forget_checkpoint(*ids)
+
+
 def convert_stores(
-    disk: Disk, data: str, stores: Stores, logged: Mapping[int, RecoveredReplica], stop: LastStop, *, checks_pages: bool
+    disk: Disk,
+    data: str,
+    stores: LmdbStores,
+    logged: Mapping[int, RecoveredReplica],
+    stop: LastStop,
+    *,
+    checks_pages: bool,
 ) -> None:
     """Convert the stores that have a snapshot or an old record. Raises OSError, StoreError, LogBroken.
 
@@ -58,7 +70,7 @@ def convert_stores(
 class _Conversion:
     """The conversion of one node's folder, which last stopped in this way."""
 
-    def __init__(self, disk: Disk, data: str, stores: Stores, stop: LastStop, *, checks_pages: bool) -> None:
+    def __init__(self, disk: Disk, data: str, stores: LmdbStores, stop: LastStop, *, checks_pages: bool) -> None:
         self.folder = SnapshotFolder(disk, data)
         self._disk, self._data, self._stores, self._stop = disk, data, stores, stop
         self._checks_pages = checks_pages

@@ -26,11 +26,12 @@ from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.replacer import NoRoom, Replacement, has_room
 from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.lmdb_generation import LmdbGeneration
 from trizone.storagenode.storage.paging.fetcher import FetchPurpose
 from trizone.storagenode.storage.paging.probe import Forecast
 from trizone.storagenode.storage.range_copy import STEP_BYTES, RangeCopy, Target
 from trizone.storagenode.storage.store import StoreError, WriteBatch
-from trizone.storagenode.storage.stores import Generation, Staged
+from trizone.storagenode.storage.swap import Staged
 
 SYNC_BYTES: Final = 8 << 20
 """Bytes between two syncs. Many unsynced pages would delay the log's flushes."""
@@ -204,7 +205,7 @@ class LiveCopies:
         if not self._encrypts.keys().isdisjoint(ids):
             raise SourceReplaced("another copy is about to replace the store")
         self._encrypts.update(dict.fromkeys(ids, encrypts))
-        generations: list[Generation] = []
+        generations: list[LmdbGeneration] = []
 
         def stage() -> list[Staged]:
             generations.extend(self._stores.stage(each.partition, each.replica) for each in destinations)

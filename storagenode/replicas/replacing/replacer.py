@@ -28,7 +28,7 @@ from trizone.storagenode.state.writes.deduplication import STEP_IDS, IdReader, e
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.snapshot_manifest import Manifest
 from trizone.storagenode.storage.store import StoreBroken, StoreFull
-from trizone.storagenode.storage.stores import Staged, Swap
+from trizone.storagenode.storage.swap import Staged, Swap
 
 
 class NoRoom(StoreFull):

@@ -2,8 +2,8 @@
 
 from tests.support.old_snapshots import data_of, unpack
 from trizone.storagenode.storage.lmdb_store import LmdbStore
+from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.store import SCHEMA, Applied, OperationIdRow, WriteBatch
-from trizone.storagenode.storage.stores import Stores
 
 PIECE = 10_000
 
@@ -23,7 +23,7 @@ def copy_of(store: LmdbStore, *, packed: bool = False) -> bytes:
     return data_of(store, packed=packed)[0]
 
 
-def restored(stores: Stores, data: bytes, partition: int = 1, replica: int = 3) -> LmdbStore:
+def restored(stores: LmdbStores, data: bytes, partition: int = 1, replica: int = 3) -> LmdbStore:
     generation = stores.stage(partition, replica)
     unpack(generation, data, PIECE)
     store = stores.open(partition, replica)

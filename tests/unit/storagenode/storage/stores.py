@@ -6,10 +6,9 @@ from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.store import Applied, WriteBatch
-from trizone.storagenode.storage.stores import Stores
 
 
-def make_stores(path: Path) -> Stores:
+def make_stores(path: Path) -> LmdbStores:
     return LmdbStores(LocalDisk(), str(path / "partitions"), str(path / "trash"), lambda: 0.0)
 
 

@@ -16,7 +16,7 @@ from tests.support.simulated.disk import SimulatedDisk
 from tests.support.simulated.machine import SeededRandom
 from tests.unit.storagenode.storage.stores import put
 from trizone.cluster.runtime.local_disk import LocalDisk
-from trizone.migration.node_folder import forget_checkpoints
+from trizone.migration.old_stores import forget_checkpoints
 from trizone.storagenode.core.identity import accept_loss, start_identity
 from trizone.storagenode.core.store_errors import MapFull
 from trizone.storagenode.storage.checkpoints.schedule import Schedule, Unsaved

@@ -13,16 +13,16 @@ from tests.unit.storagenode.storage.stores import make_stores
 from trizone.cluster.runtime.imports import without_garbage_collection
 from trizone.migration.old_snapshots import Unpacker
 from trizone.storagenode.storage import lmdb_generation
+from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.store import Applied, StoreBroken, StoreError, WriteBatch
-from trizone.storagenode.storage.stores import Stores
 
 
 @pytest.fixture
-def stores(tmp_path: Path) -> Stores:
+def stores(tmp_path: Path) -> LmdbStores:
     return make_stores(tmp_path)
 
 
-def test_a_copy_restores_to_the_same_rows_as_another_replica(stores: Stores) -> None:
+def test_a_copy_restores_to_the_same_rows_as_another_replica(stores: LmdbStores) -> None:
     store = stores.open(1, 2)
     fill(store, 0, 500)
     data = copy_of(store)
@@ -36,7 +36,7 @@ def test_a_copy_restores_to_the_same_rows_as_another_replica(stores: Stores) -> 
     assert store.get(b"000500") is None
 
 
-def test_a_restored_store_takes_the_place_of_one_in_use(stores: Stores) -> None:
+def test_a_restored_store_takes_the_place_of_one_in_use(stores: LmdbStores) -> None:
     store = stores.open(1, 2)
     fill(store, 0, 10)
     data = copy_of(store)
@@ -64,7 +64,7 @@ def test_abandoned_pins_free_their_reader_slots_without_a_garbage_collection(tmp
     store.close()
 
 
-def test_a_copy_that_is_cut_short_is_refused(stores: Stores) -> None:
+def test_a_copy_that_is_cut_short_is_refused(stores: LmdbStores) -> None:
     store = stores.open(1, 2)
     fill(store, 0, 100)
     data = copy_of(store)

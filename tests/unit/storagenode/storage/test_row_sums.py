@@ -14,18 +14,17 @@ from trizone.storagenode.storage.lmdb_store import LmdbStore, memory_store
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.row_sums import ALL, RowWalk, is_summed, sum_of, verify_row
 from trizone.storagenode.storage.store import Applied, StoreBroken, WriteBatch
-from trizone.storagenode.storage.stores import Stores
 
 EVERYTHING = 1 << 30
 
 
 @pytest.fixture
-def stores(tmp_path: Path) -> Stores:
+def stores(tmp_path: Path) -> LmdbStores:
     return real_stores(tmp_path)
 
 
 @pytest.fixture(params=["open", "begin"])
-def store(request: pytest.FixtureRequest, stores: Stores) -> LmdbStore:
+def store(request: pytest.FixtureRequest, stores: LmdbStores) -> LmdbStore:
     return getattr(stores, request.param)(1, 2)
 
 
@@ -55,7 +54,7 @@ def walk(store: LmdbStore, rows_max: int = EVERYTHING, between: Callable[[int], 
     return made
 
 
-def test_the_sum_follows_from_the_rows_alone(stores: Stores) -> None:
+def test_the_sum_follows_from_the_rows_alone(stores: LmdbStores) -> None:
     one, other = stores.open(1, 2), stores.open(1, 3)
     write(one, (b"a", b"1"), (b"b", b"2"))
     assert one.row_sum() != other.row_sum() == 0
@@ -82,7 +81,7 @@ def test_a_walk_among_writes_gives_the_sum_that_is_kept(store: LmdbStore) -> Non
         assert done.found.damaged_rows == 0
 
 
-def test_a_walk_ends_with_the_store_that_it_was_of(stores: Stores) -> None:
+def test_a_walk_ends_with_the_store_that_it_was_of(stores: LmdbStores) -> None:
     store = stores.open(1, 2)
     write(store, (b"a", b"1"))
     begun = store.begin_walk()

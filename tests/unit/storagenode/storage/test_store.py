@@ -14,17 +14,16 @@ from trizone.storagenode.storage.lmdb_store import LmdbStore, memory_store
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.memory_environment import BYTES_MAX
 from trizone.storagenode.storage.store import SCHEMA, Applied, IndexCount, OperationIdRow, StoreBroken, WriteBatch
-from trizone.storagenode.storage.stores import Stores
 from trizone.storagenode.storage.trash import TRASH_SECONDS
 
 
 @pytest.fixture
-def stores(tmp_path: Path) -> Stores:
+def stores(tmp_path: Path) -> LmdbStores:
     return make_stores(tmp_path)
 
 
 @pytest.fixture(params=["open", "begin"])
-def store(request: pytest.FixtureRequest, stores: Stores) -> LmdbStore:
+def store(request: pytest.FixtureRequest, stores: LmdbStores) -> LmdbStore:
     return getattr(stores, request.param)(1, 2)
 
 
@@ -121,7 +120,7 @@ def test_sizes_of_item_collections(store: LmdbStore) -> None:
     assert keys(store) == []
 
 
-def test_counts_of_local_indexes_are_kept_with_the_applied_position(stores: Stores) -> None:
+def test_counts_of_local_indexes_are_kept_with_the_applied_position(stores: LmdbStores) -> None:
     applied = Applied(3, 1, 9, 2, 50, (IndexCount(1, 30), IndexCount(0, 0)))
     store = stores.open(1, 2)
     store.write(WriteBatch(applied))
@@ -140,7 +139,7 @@ def test_a_scan_sees_one_moment(store: LmdbStore) -> None:
         assert list(rows) == [(b"b", b"1"), (b"c", b"1")]
 
 
-def test_the_applied_position_and_metadata_survive_a_reopening(stores: Stores) -> None:
+def test_the_applied_position_and_metadata_survive_a_reopening(stores: LmdbStores) -> None:
     store = stores.open(1, 2)
     applied = Applied(7, 3, 1 << 63, 5, 1 << 40)
     store.write(WriteBatch(applied, meta={b"schema": b"v1", b"gone": b""}))
@@ -208,7 +207,7 @@ def test_entries_without_ids_leave_no_row(store: LmdbStore) -> None:
     assert list(store.operation_ids()) == []
 
 
-def test_stores_are_apart_and_can_be_thrown_away(stores: Stores) -> None:
+def test_stores_are_apart_and_can_be_thrown_away(stores: LmdbStores) -> None:
     first, second = stores.open(1, 2), stores.open(1, 3)
     put(first, a=b"1")
     assert second.get(b"a") is None
@@ -220,7 +219,7 @@ def test_stores_are_apart_and_can_be_thrown_away(stores: Stores) -> None:
     assert stores.open(1, 2).get(b"a") is None
 
 
-def test_a_dropped_store_is_gone(stores: Stores) -> None:
+def test_a_dropped_store_is_gone(stores: LmdbStores) -> None:
     stores.open(1, 2).close()
     stores.retire(1, 2)
     stores.retire(1, 2)

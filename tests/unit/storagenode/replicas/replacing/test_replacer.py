@@ -11,7 +11,7 @@ from tests.support.stored_rows import stored_rows
 from trizone.storagenode.replicas.replacing.causes import Cause
 from trizone.storagenode.replicas.replacing.replacer import Replacement, has_room
 from trizone.storagenode.replicas.replacing.state import StoreState
-from trizone.storagenode.storage.stores import Staged
+from trizone.storagenode.storage.swap import Staged
 
 IDLE = StoreState()
 FETCHING = IDLE.fetching(is_fetching=True)
