@@ -444,7 +444,7 @@ class NodeLog:
         self._files.recycle()
 
     def begin_afresh(self) -> None:
-        """Have the next flush start `fresh_segment` in a new file. Earlier segments are then deleted, not reused.
+        """Have the next flush start a segment in a new file. Earlier segments are then deleted, not reused.
 
         A reused file keeps its old bytes, which must not stay on the disk once tables are encrypted.
         """
@@ -453,13 +453,8 @@ class NodeLog:
         self._waiting.add_record(records.INCARNATION, 0, self._index.incarnation, 0)
 
     @property
-    def fresh_segment(self) -> int:
-        """The segment that the last `begin_afresh` of this process has started; 0 before."""
-        return self._files.fresh
-
-    @property
     def is_fresh(self) -> bool:
-        """Whether no file holds anything from before `fresh_segment`."""
+        """Whether this process has called `begin_afresh`, and no file holds anything from before the last call."""
         return 0 < self._files.fresh <= self._segments.numbers[0]
 
     # Disk space and lifecycle.

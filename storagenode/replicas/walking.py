@@ -5,7 +5,8 @@ sums them, and `require_intact` then compares that sum with the store's own. A w
 row, and `void` if it cannot go on, as when the store was replaced. Transfers, repairs and the scrub use it.
 """
 
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import contextmanager
 from typing import Final
 
 from trizone.cluster.runtime.executor import BlockingExecutor
@@ -58,7 +59,7 @@ async def require_whole(
     `pause` receives the cost of each slice in bytes. `begun` is the walk to use, if not a new one.
     """
     done = 0
-    try:
+    with as_damaged_rows():
         walk = begun or store.begin_walk()
         async for _ in steps(store, executor, pages, walk):
             if walk.whole:
@@ -68,6 +69,13 @@ async def require_whole(
             done = work
         if not walk.whole:
             raise ReadInterrupted("the store was replaced or has grown while it was verified")
+
+
+@contextmanager
+def as_damaged_rows() -> Iterator[None]:
+    """Raise RowsDamaged for damage that the block finds. A failed system call proves none."""
+    try:
+        yield
     except DAMAGE as error:
         if is_system_call_error(error):
             raise

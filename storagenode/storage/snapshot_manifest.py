@@ -47,11 +47,6 @@ class Manifest:
     """The uncompressed size of packed data; 0 for the paged form."""
 
     @property
-    def content_bytes(self) -> int:
-        """The uncompressed size of the data."""
-        return self.row_bytes or self.size
-
-    @property
     def store_bytes(self) -> int:
         """The estimated size of the store that is built from it. Rows do not fill their pages."""
         return self.row_bytes * 3 // 2 or self.size

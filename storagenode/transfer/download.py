@@ -1,18 +1,18 @@
 """Turns the replies of one source into a new generation of a replica's store, and verifies its rows."""
 
 import asyncio
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from typing import Final
 
 from trizone.cluster.runtime.tasks import start, unwrap
 from trizone.cluster.wire.replication_pb2 import SnapshotReply, SnapshotRequest
 from trizone.migration.old_snapshots import SnapshotUnpacker
-from trizone.storagenode.core.store_errors import DAMAGE, StoreError, StoreLocked, is_system_call_error
+from trizone.storagenode.core.store_errors import StoreError, StoreLocked
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.replicas.walking import RowsDamaged, require_whole
+from trizone.storagenode.replicas.walking import as_damaged_rows, require_whole
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.lmdb_generation import LmdbGeneration
 from trizone.storagenode.storage.lmdb_store import LmdbStore
@@ -85,13 +85,13 @@ class Download:
         if self._writing is not None:
             result = await self._writing
             self._writing = None
-            with _as_damaged_rows():
+            with as_damaged_rows():
                 unwrap(result)
 
     async def open(self, hosted: HostedReplica, on_step: Callable[[], object]) -> LmdbStore:
         """Check the complete file's structure, open it, and have the replica learn its encryption keys."""
         await self._written()
-        with _as_damaged_rows():
+        with as_damaged_rows():
             steps = self._form.finish()
             while await self._run(partial(next, steps, False)):
                 on_step()
@@ -112,7 +112,7 @@ class Download:
             await self._parts.keys.wait_for(store.keys.record.keys, KEYS_TIMEOUT_S)
             store.keys.refresh()
         try:
-            with _as_damaged_rows():
+            with as_damaged_rows():
                 walk = store.begin_walk()
             walk.inflates = False  # a second checksum covers the stored bytes
             await require_whole(store, self._parts.executor, self._parts.pages, count, walk)
@@ -136,13 +136,3 @@ class Download:
 def needed_bytes(offer: SnapshotReply, manifest: Manifest) -> int:
     """Return the space that the store of an offer will take. A source of release 0.7.0 does not tell it."""
     return offer.used_bytes or manifest.store_bytes
-
-
-@contextmanager
-def _as_damaged_rows() -> Iterator[None]:
-    try:
-        yield
-    except DAMAGE as error:
-        if is_system_call_error(error):
-            raise
-        raise RowsDamaged(str(error)) from error

@@ -60,7 +60,6 @@ class TransactionResolver:
         self._watches: dict[int, dict[bytes, _Watch]] = {}  # by partition and attempt
         self._time = RunningTime(parts.clock, 2 * SWEEP_INTERVAL_S)  # does not count this process's stalls
         self._ledger = LedgerSweep(parts.clock, parts.replicas.get, requests)
-        self.resolved = 0
 
     async def run(self) -> None:
         """Sweep periodically, until cancelled."""
@@ -94,7 +93,6 @@ class TransactionResolver:
         """Run what `_start` has admitted, and free its place afterwards."""
         try:
             await work
-            self.resolved += 1
         except ApiError as error:  # the next sweep tries again
             _log.debug("a transaction in partition %d is not settled yet: %s", key[0], error)
         except Exception as error:

@@ -133,7 +133,7 @@ def test_after_beginning_afresh_no_file_keeps_anything_of_trimmed_segments(disk:
     log.begin_afresh()
     flush(log)
     assert not log.is_fresh
-    log.forget_before(log.fresh_segment)
+    log.forget_before(log.current_segment)
     log.recycle()
     assert (log.is_fresh, files_with(old), files_with(newest)) == (True, [], [])
     log.close()
