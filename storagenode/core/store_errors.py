@@ -21,7 +21,7 @@ class MapFull(StoreFull):
 
 
 class StoreBroken(StoreError):  # noqa: N818
-    """The store is damaged or its file system failed. Discard it and rebuild it from the log."""
+    """The store is damaged or its file system failed. `storage/custody.py` decides what becomes of it."""
 
 
 class StoreLocked(StoreError):  # noqa: N818

@@ -10,7 +10,7 @@ These invariants are asserted, so that a bug stops the node before it damages th
 - Segments are numbered without gaps, and only the oldest or an empty newest one is removed.
 - A replica's epoch never decreases, and it votes for at most one candidate in an epoch.
 - A replica's entries have consecutive positions. Once all is flushed, the index ends where the appends did.
-- An entry is trimmed only if a durable snapshot covers it.
+- An entry is trimmed only if a durable checkpoint covers it.
 """
 
 from trizone.storagenode.core.log_errors import LogBroken, LogCorrupt, LogError, LogFull, LogTrimmed

@@ -1,7 +1,7 @@
-"""Records damage in the log, so that snapshots cover it and it is trimmed without waiting for followers.
+"""Records damage in the log, so that checkpoints cover it and it is trimmed without waiting for followers.
 
 The log is a series of numbered files, the *segments*, and is trimmed from its oldest end. So only the newest damaged
-segment matters. `snapshots/keeper.py` and `snapshots/trimmer.py` act on it.
+segment matters. `trimming/releasing.py` and `trimming/trimmer.py` act on it.
 """
 
 import logging

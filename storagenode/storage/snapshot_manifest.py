@@ -31,7 +31,7 @@ _FIXED: Final = struct.Struct("<QQQQQQII")
 
 @dataclass(frozen=True, slots=True)
 class Manifest:
-    """A snapshot of `replica` that covers the log up to `position`, whose entry is of `epoch`."""
+    """A copy of the store of `replica` that covers the log up to `position`, whose entry is of `epoch`."""
 
     partition: int
     replica: int

@@ -10,7 +10,7 @@ the next piece. The reply is one of:
 
 A transfer writes nothing to this node's disk, but the file grows while it is pinned (`replicas/pins.py`). Each peer has
 a pin of its own, which ends with the last piece. The transfer lasts as long as the peer's lease on the log
-(`snapshots/leases.py`). Nothing is verified before it is sent, because the peer verifies everything.
+(`trimming/leases.py`). Nothing is verified before it is sent, because the peer verifies everything.
 """
 
 import asyncio
