@@ -28,4 +28,5 @@ The modules beside the folders are the highest layer: the start, the wiring, inj
 
 Start at `node.py`, and then read `assembly.py`, which wires the parts together. A write passes through `connections/`,
 `serving/`, `state/`, `replicas/`, `log/` and `storage/`; docs/developing/architecture.md follows one step by step.
+Modules do not explain the terms of docs/developing/terms.md and docs/using/glossary.md again.
 """

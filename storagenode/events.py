@@ -6,8 +6,6 @@ A `HostedReplica` calls these methods, so that it need not know the higher layer
 - A *beat* is the heartbeat between two nodes. It carries commit positions, and its reply grants the leaders' leases.
 - `after_surge` runs work at once, unless many elections are under way; then it waits until they are over.
 - A *lazy* partition exists only in test clusters and has no followers yet, so it needs no early beat or report.
-
-An *epoch* is a Raft term.
 """
 
 from functools import partial

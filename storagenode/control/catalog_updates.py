@@ -1,7 +1,7 @@
 """Applies auto-admin's catalog updates to a node's peers and replicas, and has them saved and reported.
 
 The node's view of the catalog is a `Topology`. An update has the records that changed since its `from_version`, or all
-records if that is 0. A *lazy* partition exists only in test clusters: it has no followers yet, and opens on first use.
+records if that is 0.
 """
 
 import asyncio

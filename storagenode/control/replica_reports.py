@@ -1,8 +1,7 @@
 """Describes each of a node's replicas for its reports to auto-admin (`reports.py`), and caches the descriptions.
 
 A replica's report is made again only when its `replica_state`, a cheap fingerprint, has changed. A *backfill* sends a
-partition's existing items to a new global index, which is then *filled*. A *seal* is the log entry that closes a
-partition when it splits.
+partition's existing items to a new global index, which is then *filled*.
 """
 
 from collections.abc import Iterable, Mapping

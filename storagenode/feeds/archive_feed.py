@@ -1,7 +1,6 @@
 """The archive as a reader of change rows. The archiver pulls them and confirms what is durable.
 
-The *archiver* is the process that writes backups. A *change row* records one write, and stays in the partition's store
-until every *reader*, a named log position, has passed it. The archiver's requests come to `ArchiveFeeds.handle`, and
+The *archiver* is the process that writes backups. The archiver's requests come to `ArchiveFeeds.handle`, and
 `reader_loop.py` calls `ArchiveFeed.send` and logs `confirmed` as the reader's position.
 
 A leader gives up its *backlog*, the unconfirmed rows, if its own table fills a disk (`space/growth.py`), and the

@@ -1,9 +1,7 @@
 """What a consumer of change rows provides to the reader loop.
 
-A *change row* holds an item before and after a write. A *reader* is a named log position in a partition's change rows,
-kept in its replicated state for one destination: a global index, a stream, another region or the archive. On the
-leader, each reader has a `Feed`. A *backfill* (`reader.fill`) also sends the items that are older than the reader, by
-logging TOUCH entries that name their keys.
+On the leader, each reader has a `Feed`. A *backfill* (`reader.fill`) also sends the items that are older than the
+reader, by logging TOUCH entries that name their keys.
 
 In each pass, `reader_loop.py` calls `wants`, `take`, `fill_step` and `send`, as far as they apply. From time to time it
 *checkpoints*: it logs `confirmed` as the reader's new position. The loop proposes any log entry that a method returns.

@@ -1,8 +1,8 @@
 """Assembles the reader loop and its consumers.
 
-A *change row* holds an item before and after a write. On each partition that this node leads, the reader loop passes
-those rows to *consumers*: global indexes, other regions and streams. The first two register with the loop in their
-constructors. Clients pull a stream themselves, so its consumer only trims old rows.
+On each partition that this node leads, the reader loop passes the change rows to *consumers*: global indexes, other
+regions and streams. The first two register with the loop in their constructors. Clients pull a stream themselves, so
+its consumer only trims old rows.
 """
 
 import asyncio

@@ -1,6 +1,5 @@
 """Orders the rows that one partition's leader sends to one global index, and tracks its progress. Pure.
 
-A *change row* holds an item before and after a write, and its *position* is that write's place in the partition's log.
 `propagation.py` queues work with `change` and `touch`, advances `read_to`, sends the `batches`, and reports each one as
 `taken` or `failed`.
 

@@ -1,8 +1,7 @@
 """Routers' requests that wait until a global index has a partition's writes.
 
 Global indexes are updated asynchronously, so a router may ask for such a wait before it reads one. The table
-partition's leader (`propagation.py`) calls `add` for each request, and `check` whenever delivery may have advanced. A
-*position* is an index into the partition's log.
+partition's leader (`propagation.py`) calls `add` for each request, and `check` whenever delivery may have advanced.
 """
 
 import asyncio

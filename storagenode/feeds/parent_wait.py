@@ -1,8 +1,7 @@
 """Finds out when a reader has finished a sealed parent, so that it may start on the child.
 
-A *reader* delivers a partition's changes to one destination, such as a global index, and its *checkpoint* is the log
-position that it has reached. A split *seals* (closes) the parent partition, and the child's log continues from that
-position, `span.start`. To keep each item's changes in order, `reader_loop.py` polls `is_over` before it reads a child.
+The child's log continues from the position of the parent's seal, `span.start`. To keep each item's changes in order,
+`reader_loop.py` polls `is_over` before it reads a child.
 
 The parent's replicas may be on other nodes by then, so the child's leader asks for the parent's checkpoint. The parent
 waits for its own parent in the same way.

@@ -1,8 +1,7 @@
 """Drives every reader of change rows on the partitions that this node leads.
 
-A change row holds an item before and after a write. A *reader* is a named position in those rows, for a global index, a
-stream, another region or the archive, and is part of the partition's replicated state. On the leader, each reader has a
-`Feed` that delivers its changes. A *checkpoint* is a log entry that advances the readers' positions.
+On the leader, each reader has a `Feed` that delivers its changes. A *checkpoint* is a log entry that advances the
+readers' positions.
 
 The loop reads, backfills, sends, checkpoints and enforces retention. An applied entry, a reply or a role change wakes a
 partition. Delivery is at least once: a new leader resumes at the last checkpoint, and destinations ignore duplicates.

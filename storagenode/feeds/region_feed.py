@@ -1,9 +1,7 @@
 """Another region as a reader of change rows. A replicator pulls the changes with long polls and confirms them.
 
-A *replicator* is the process that sends a global table's writes to other regions. A *change row* records one write, and
-stays until every *reader*, a named log position, has passed it. A new region also gets a *backfill* of the existing
-items, and is then `filled`. A region that is *cut off* loses its undelivered changes, and is refilled by a comparison
-when it returns.
+A new region gets a *backfill* of the existing items, and is then `filled`. A region that is *cut off* loses its
+undelivered changes, and is refilled by a comparison when it returns.
 
 `regions.py` passes each request to `poll`. Then `reader_loop.py` calls `wants`, `take`, `fill_step` and `send`, which
 build the reply and send it.

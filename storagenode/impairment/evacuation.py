@@ -1,9 +1,8 @@
 """Hands the leaders of an impaired node over to healthy ones.
 
 A node is *impaired* if it is much slower than its peers, its disk is hung or short of space, or its log is near its
-bound. `monitor.py` then calls `step` repeatedly. A *hand-over* is a Raft leadership transfer of one partition to
-another voter, its *successor*. That needs the leader's last entries, so the leaders of a node with failing links
-`step_down` instead.
+bound. `monitor.py` then calls `step` repeatedly. A hand-over to another voter, the *successor*, needs the leader's last
+entries, so the leaders of a node with failing links `step_down` instead.
 """
 
 from collections.abc import Container

@@ -1,7 +1,6 @@
 """The log's in-memory index: each local partition's latest state and the locations of its entries.
 
-Recovery and normal writing index the same records, so a restart reproduces the state before it.
-A *position* is Raft's log index, an *epoch* its term, and a *membership* an encoded set of replicas. A *segment* is one
+Recovery and normal writing index the same records, so a restart reproduces the state before it. A *segment* is one
 numbered file of the log. Every record has two numbers, `a` and `b`, whose meaning depends on its type (`records.py`).
 
 A location, or `place`, is one 64-bit number: segment << 32 | byte offset of the record in the segment.

@@ -1,8 +1,8 @@
 """The log of a node: everything that its replicas must not forget, in one sequence, one fdatasync per batch.
 
 Appends only queue records. The flusher then calls `take`, `write` and `written` for each batch, which becomes one
-*frame* in a numbered file, a *segment*. A *position* is Raft's log index, and an *epoch* its term. Trimmed segments are
-reused as *spares*, and a *reserve* of spares lets the log go on for a while on a full disk.
+*frame* in a numbered file, a *segment*. Trimmed segments are reused as *spares*, and a *reserve* of spares lets the log
+go on for a while on a full disk.
 
 Who may call what: `append_*`, `pending`, `take` and `written` belong to the event loop and never block. `write`,
 `read`, `fill_reserve`, `recycle` and `open` block and belong in threads; of `write`, `fill_reserve` and `recycle` one

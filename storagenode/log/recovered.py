@@ -1,7 +1,7 @@
 """Describes the log that a start has recovered for one replica.
 
-The *core* is the Raft implementation in `trizone.replication`. A *position* is Raft's log index, and an *epoch* its
-term. A *span* is (epoch, its first position). The membership at position 0 is the one that the partition began with.
+The *core* is the Raft implementation in `trizone.replication`. A *span* is (epoch, its first position). The membership
+at position 0 is the one that the partition began with.
 """
 
 from trizone.replication.log import LogSummary

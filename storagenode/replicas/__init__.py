@@ -1,8 +1,7 @@
 """Runs a storage node's replicas: connects Raft and the partitions' state machines to timers, peers and the log.
 
 `trizone.replication` decides but does no I/O; this package performs its effects. All replicas of a node share one log,
-one set of timers, and one link and heartbeat (*beat*) per peer node. An epoch is Raft's term, a position is its log
-index, and a hand-over is a leadership transfer.
+one set of timers, and one link and heartbeat (*beat*) per peer node.
 
 Invariants:
 - A vote or an acknowledgement is sent only after the flush that makes it durable.

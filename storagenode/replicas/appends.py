@@ -1,8 +1,8 @@
 """Encodes and decodes Appends, the Raft messages that carry a leader's entries to a follower.
 
-The entries are framed as in the node's log, so that a follower logs the very bytes it received. An *epoch* is a Raft
-term. A `lowest` Append starts where the leader's log begins, and carries the membership at that point. `held` is the
-position up to which every live replica with items has the log.
+The entries are framed as in the node's log, so that a follower logs the very bytes it received. A `lowest` Append
+starts where the leader's log begins, and carries the membership at that point. `held` is the position up to which every
+live replica with items has the log.
 """
 
 from collections.abc import Sequence

@@ -8,7 +8,7 @@
 Health concerns the store. A replica logs and votes in every state, because its log decides that.
 
 A repair rebuilds the store from a *source*: the replica's own checkpoint and its log, its whole log, or a peer's file.
-`HostedReplica` passes each event to `step`. A log entry is named by its *epoch* (Raft term) and its *position* (index).
+`HostedReplica` passes each event to `step`.
 """
 
 from enum import StrEnum

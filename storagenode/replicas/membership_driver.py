@@ -1,11 +1,10 @@
 """Drives the membership of each partition led here toward the catalog's record, one step at a time.
 
 Auto-admin writes the replicas that a partition should have into its catalog *record*. Its *membership* is what its Raft
-log says that it has. `membership_steps.py` chooses the next step, such as adding a *learner* (a member without a vote)
-or a *hand-over* (a leadership transfer), and this module carries it out.
+log says that it has. `membership_steps.py` chooses the next step, such as adding a learner or a hand-over, and this
+module carries it out.
 
-Nothing changes during a split, which *seals* (closes) a partition and passes its rows to two children. A *locked*
-replica lacks its encryption keys, so it stores its entries unapplied (*deferred*).
+Nothing changes during a split.
 """
 
 import asyncio

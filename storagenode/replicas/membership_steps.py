@@ -2,8 +2,7 @@
 
 The *record* lists the replicas that auto-admin wants, each as a *place* on a node. The *membership* is what the Raft
 log says. A replica joins as a *learner*, without a vote. Once it has caught up, `Promote` replaces the whole set of
-voters, by way of a *joint* membership of the old and the new set. A *log replica* (`log_only`) votes but stores no
-items, unlike a *full* one. `membership_driver.py` carries out the steps.
+voters, by way of a *joint* membership of the old and the new set. `membership_driver.py` carries out the steps.
 
 Every decision starts from the newest record and the log, so a stale plan has no effect.
 """

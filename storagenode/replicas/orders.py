@@ -1,7 +1,6 @@
 """Reads from the catalog how a node's replica begins, and whether it is to be dropped. `registry.py` acts on that.
 
-A *place* is the catalog's record of a replica on a node. A *drop order* is auto-admin's instruction to delete one. A
-partition's *founders* are the first voters of its Raft group, and an *epoch* is a Raft term.
+A *place* is the catalog's record of a replica on a node. A *drop order* is auto-admin's instruction to delete one.
 """
 
 from dataclasses import dataclass

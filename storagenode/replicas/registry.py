@@ -5,9 +5,8 @@ version, and the store goes to the trash first. The lazy partitions of a single 
 
 The start calls `recover` for each replica in the log, and catalog updates call `follow`. Terms used here:
 
-- A *place* is the catalog's record of a replica on a node. A partition's *founders* are its first voters.
+- A *place* is the catalog's record of a replica on a node.
 - A *lazy* partition, in a test cluster, has a single founder, which opens only at the first request.
-- A *log replica* (`log_only`) votes but stores no items, unlike a *full* one.
 - A split *seals* (closes) a *parent* partition, whose replicas then open its two *children* with `open_child`.
 - A new store may *begin* in memory (`stores.begin`); `young` moves it to the disk later.
 

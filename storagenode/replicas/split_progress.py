@@ -1,7 +1,4 @@
-"""What one replica keeps in memory about its partition's split.
-
-A split *seals* (closes) a partition and passes its rows to two *children*. `storagenode/splits/` takes the steps.
-"""
+"""What one replica keeps in memory about its partition's split, whose steps `storagenode/splits/` takes."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -1,9 +1,8 @@
 """Chooses the cut that halves a partition's bytes.
 
-The *cut* is the row key at which a partition splits. A row key begins with `HASH_SIZE` bytes of its partition key's
-hash, and the items that share them form an *item collection*. So a cut at a bare hash keeps collections whole, while
-one at a full row key may divide one, which is allowed only with `inside_collections`. A cut's *imbalance* is its
-distance from the middle, as a share of all bytes.
+A row key begins with `HASH_SIZE` bytes of its partition key's hash, and the items that share them form an *item
+collection*. So a cut at a bare hash keeps collections whole, while one at a full row key may divide one, which is
+allowed only with `inside_collections`. A cut's *imbalance* is its distance from the middle, as a share of all bytes.
 
 The leader (`coordinator.py`) calls `step` until it returns True, and then reads `cut`.
 """

@@ -1,8 +1,8 @@
 """The replicas of a node that take part in a split, and the node's answers to their leaders.
 
-A split divides a *parent* partition at a key, the *cut*, into two *children*. The leader polls each replica with
-Peer/Split calls. A call with a cut starts a `Participant`, which copies the replica's rows for the children. Later the
-leader *seals* (closes) the parent, and the participant *endows* the children: the copies become their stores.
+The leader polls each replica with Peer/Split calls. A call with a cut starts a `Participant`, which copies the
+replica's rows for the children. Later the leader seals the parent, and the participant *endows* the children: the
+copies become their stores.
 """
 
 from collections.abc import Callable

@@ -1,8 +1,7 @@
 """Gives a sealed replica's disk space back once its children no longer depend on it.
 
-A split *seals* (closes) the parent partition and copies its items to two children. The parent stays for a while, as
-streams and indexes still read its *change rows*, the record of its writes. So it *releases* its items, and keeps only
-those rows and its metadata. `lineage.released_at` is the log position at which it did so, or 0 before that.
+The parent stays for a while, as streams and indexes still read its change rows. So it *releases* its items, and keeps
+only those rows and its metadata. `lineage.released_at` is the log position at which it did so, or 0 before that.
 
 `participant.py` calls `secure`, `shrink_store` and `await_checkpoints` in this order, each until it succeeds. It keeps
 the result of `secure` in `parent.splitting.children_durable`.

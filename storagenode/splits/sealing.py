@@ -3,8 +3,6 @@
 When a partition splits, this log entry closes it and passes its keys to two new partitions, its *children*. The leader
 (`coordinator.py`) calls `seal` once the replicas have copied their rows. Requests that arrive meanwhile are held and
 then refused. By that time the refusal names the children, so the router's retry succeeds at once.
-
-An *epoch* is a Raft term, the *founders* are the children's first voters, and the *cut* is the key that divides them.
 """
 
 import asyncio

@@ -5,10 +5,7 @@ item's new bytes. What follows from them is derived here: local index entries, e
 
 The result depends only on the entries and the store, so all replicas compute the same state.
 
-A *change row* holds an item before and after a write. It is kept until all *readers* (global indexes, streams, other
-regions and the archive) have passed it; `readers.follows` says whether any of them wants new changes. A *stamp* is a
-hybrid logical timestamp, and a *mark* is a transaction's lock on an item. A partition is *sealed* once it has split.
-An *operation id* identifies a write across retries, and a *tagged id* identifies its first attempt.
+`readers.follows` says whether any reader wants new changes. A *tagged id* identifies a write's first attempt.
 """
 
 import struct

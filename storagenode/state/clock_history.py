@@ -3,9 +3,6 @@
 A partition's clock dates its changes, tokens and operation ids. If it is far ahead of the region's time, a REWIND entry
 sets it back. Stored items keep their stamps, so in a global table a write is then stamped above the one it replaces.
 
-A *stamp* is a write's hybrid logical timestamp; between regions, the higher one wins. A *tombstone* keeps the stamp of
-a deleted item.
-
 Layout, little endian, after one byte of format version and one byte of command (`commands`):
 
 * REWIND: the time that the clock is set to, in milliseconds (8).

@@ -1,7 +1,7 @@
 """The leader's record of changes that are proposed and not yet applied.
 
 A Raft leader evaluates the next write before earlier log entries have reached its store. It therefore looks in these
-maps first, and only then in the store. A *position* is an entry's index in the log.
+maps first, and only then in the store.
 """
 
 from typing import Any

@@ -4,9 +4,8 @@ A write is *in flight* from when its log entry is proposed until it is applied t
 `evaluate`, admits the write by its cost, and then calls `put_in_flight`, so that the next write sees it. A result that
 rests on a write in flight carries that entry's position as `depends_on`, and is sent only once it is committed.
 
-A *mark* is a transaction's lock on an item. A *stamp* is a hybrid logical timestamp. A global table keeps the stamp of
-a deleted item in a *tombstone*. A request is *brief* if no client has asked for its capacity units; its cost in global
-and vector indexes is then computed only if the table is throttled.
+A request is *brief* if no client has asked for its capacity units; its cost in global and vector indexes is then
+computed only if the table is throttled.
 """
 
 from collections.abc import Sequence

@@ -3,10 +3,7 @@
 A store is one sorted map. A number here never changes its meaning; a changed form gets a new version and code that
 reads the old one. All integers in keys are big-endian, so that keys sort as numbers do; in values, little-endian.
 
-Each kind of row is described below as "+ the rest of its key → its value". An item's *row key* is the hash of its
-partition key followed by its sort key. A *position* is an index in the partition's Raft log. A *change row* holds an
-item before and after a write, a *mark* is a transaction's lock, and an *operation id* identifies a write across
-retries. A *tally* is a checksum over a small group of rows. A partition is *sealed* once it has split.
+Each kind of row is described below as "+ the rest of its key → its value".
 """
 
 import struct

@@ -1,8 +1,7 @@
 """What a state machine needs of a replica's store, which `lmdb_store.py` implements. Pure.
 
 The log provides durability; a store only has to be consistent. It is one sorted map. An item is addressed by its *row
-key*; a *whole key* has a byte for the kind of row in front (`layout`). An *operation id* identifies a write across
-retries.
+key*; a *whole key* has a byte for the kind of row in front (`layout`).
 """
 
 from collections.abc import Generator

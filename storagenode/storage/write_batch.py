@@ -1,8 +1,6 @@
 """One write to a store: its rows, and the applied state that it leaves.
 
-`state/applying.py` builds a batch from committed log entries. A *position* is Raft's log index, an *epoch* its term,
-and a *stamp* a hybrid logical timestamp. An *operation id* identifies a write across retries. A *change row* holds an
-item before and after a write, until all *readers*, such as indexes and streams, have passed it.
+`state/applying.py` builds a batch from committed log entries.
 """
 
 from collections.abc import Sequence

@@ -4,7 +4,7 @@
 peer fetches it. The flusher does the deletion, between two flushes.
 
 The fuller the log, the less is kept. `KEEP_FOR_ALL` and `KEEP_FOR_LIVE` are the shares of its bound up to which entries
-stay for all followers and for live ones. A *log replica* votes and stores the log, but has no items.
+stay for all followers and for live ones.
 """
 
 import sys

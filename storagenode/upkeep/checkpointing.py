@@ -1,9 +1,8 @@
 """Takes the checkpoints of a node's stores, as `storage.checkpoints.schedule` decides.
 
-Stores are not synced as they are written. A *checkpoint* is a synced state inside a store's LMDB file, to which a start
-returns. It *pins* its pages, so the file grows while it is written. Near the bound of that growth, the replica's writes
-are slowed until the next one is durable (`replicas/pins.py`). A store is *unsaved* if no checkpoint has its latest
-writes.
+A checkpoint *pins* its pages, so the file grows while it is written. Near the bound of that growth, the replica's
+writes are slowed until the next one is durable (`replicas/pins.py`). A store is *unsaved* if no checkpoint has its
+latest writes.
 
 One loop watches the stores. Another takes checkpoints, one at a time, so a slow sync does not hold up the first.
 Between checkpoints, it writes back the pages of stores that a bulk load fills, so that they do not reach the disk all

@@ -1,8 +1,7 @@
 """Deletes the expired rows of the ledger partitions that this node leads.
 
-The *ledger* is an internal table whose rows record the outcomes of transactions. An *attempt* is one try to run a
-transaction, and locks its items with *marks*. If its router dies, recovery commits or cancels the marks as the row
-says. `settling.py` periodically calls `next_expired`, and passes the result to `delete`.
+If an attempt's router dies, recovery commits or cancels its marks as the row says. `settling.py` periodically calls
+`next_expired`, and passes the result to `delete`.
 
 A committed row may go only once no partition holds a mark of its attempt: recovery would cancel such a mark. Under
 steady load one row expires for every transaction, so a slice of rows shares its calls and log entries.

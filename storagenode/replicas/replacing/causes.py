@@ -1,8 +1,7 @@
 """Why a replica's store is replaced, and the rules that differ by cause. Pure.
 
 `replacer.py` builds a new store and *swaps* it in, following the `RULES` of its cause. The disk's *reserve* is the free
-space below which clients' growing writes are refused. A split *seals* (closes) a *parent* partition and passes its
-rows to two *children*.
+space below which clients' growing writes are refused.
 """
 
 from enum import Enum, auto

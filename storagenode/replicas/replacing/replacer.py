@@ -9,7 +9,6 @@ them. Of these, a peer's file and a split's child do not wait for the node's loc
 
 A peer's snapshot has one more step: it is *recorded* in the log before the swap, after which there is no way back. A
 `Swap` owns the store that is not in use: the new one before the swap, and the former one after it.
-*Operation ids* are what a state machine remembers of recent writes, to recognise their retries.
 """
 
 import asyncio

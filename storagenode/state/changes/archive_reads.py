@@ -1,7 +1,7 @@
 """Reads a partition's items and changes for the archive, which holds backups, in small slices.
 
-`feeds/archive_feed.py` calls these functions to answer the archiver. A *change row* holds an item before and after the
-write at some log position. Reading a slice raises CorruptItem if a row is damaged.
+`feeds/archive_feed.py` calls these functions to answer the archiver. Reading a slice raises CorruptItem if a row is
+damaged.
 
 A cluster that was copied or rolled back reuses log positions for other writes. To detect that, each slice of changes
 names its *mark*: the position and checksum of its last change. The archiver sends it back, and `continues` checks it.

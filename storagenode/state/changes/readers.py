@@ -1,8 +1,8 @@
 """The readers of a partition's change rows and their cursors. Only log entries change this applied state.
 
-A *change row* holds an item before and after a write. A *reader* is a global index, another region, the archive or a
-stream, and its *cursor* is the log position up to which it needs no more rows. A new index or region also needs the
-existing items. That backfill, or *fill*, advances by TOUCH log entries. A partition is *sealed* once it has split.
+A *reader* is a global index, another region, the archive or a stream, and its *cursor* is the log position up to which
+it needs no more rows. A new index or region also needs the existing items. That backfill, or *fill*, advances by TOUCH
+log entries.
 
 `ChangeReaders` is immutable. While entries are applied, its methods return the new state, and add the same change to
 the metadata rows of a write batch, where None deletes a row. `load_readers` reads those rows back.

@@ -4,8 +4,7 @@ A global table's replicator asks for these through `feeds/regions.py` and `feeds
 of the applied state. A region is given by its `number` within the table.
 
 A *change row* is either a `Change`, an item before and after a write, or a `Touch`, which lists existing items to
-backfill a new region or index. A *stamp* is a hybrid logical timestamp, and a *tombstone* keeps that of a deleted item.
-A *store key* is one byte for the kind of row, followed by the item's row key.
+backfill a new region or index. A *store key* is one byte for the kind of row, followed by the item's row key.
 """
 
 from collections.abc import Iterable, Iterator

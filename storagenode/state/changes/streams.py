@@ -3,8 +3,8 @@
 A record is one change row. It is identified by the log position and its number within that entry, which are the same
 under any leader. Writes that change nothing have no record, and neither has a `Touch` row, which drives a backfill.
 
-A *change row* holds an item before and after a write. A stream (`StreamRange`) and each of its shards cover the log
-positions between `first` and `end`, where an `end` of 0 means still open. Records up to `trimmed` have expired.
+A stream (`StreamRange`) and each of its shards cover the log positions between `first` and `end`, where an `end` of 0
+means still open. Records up to `trimmed` have expired.
 
 `serving/reads.py` calls `begin`, and then `read_slice` until the reply is complete. A request asks for one of these:
 - With `list_shards`: up to that many shards, and the last record of each closed one if `with_last_records`.

@@ -1,7 +1,7 @@
 """The commands in a partition's log. They hold outcomes, not requests, so applying needs only the log.
 
-An *operation id* identifies a write across retries. A *tagged id* is a second id, by which a client's first attempt is
-told from its retries (`writes/deduplication.py`); 0 means none.
+A *tagged id* is a second operation id, by which a client's first attempt is told from its retries
+(`writes/deduplication.py`); 0 means none.
 
 Layout, little endian and with sizes in bytes, after one byte of format version and one byte of command:
 

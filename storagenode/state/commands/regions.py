@@ -1,7 +1,6 @@
 """Log commands for global tables: remote changes, tombstone deletion, clock advances and region cut-offs.
 
-A *stamp* is a hybrid logical timestamp; of two regions' writes to an item, the higher one wins. A *tombstone* keeps a
-deleted item's stamp. A region that falls too far behind is *cut off*.
+Of two regions' writes to an item, the higher stamp wins. A region that falls too far behind is *cut off*.
 
 Layout, little endian and with sizes in bytes, after one byte of format version and one byte of command (`codec.py`):
 

@@ -1,8 +1,7 @@
 """Log commands for one step of several transactions.
 
 In a two-phase commit, a *prepare* locks each item with a *mark*, which holds the pending write, and the commit applies
-it. An *attempt* is one try of a transaction, and a *stamp* is a timestamp of the partition's clock. These commands let
-many transactions share a log entry; `transactions.py` has those for a single one.
+it. These commands let many transactions share a log entry; `transactions.py` has those for a single one.
 
 After one byte of format version and one byte of command (`codec.py`), each is a MessagePack array of its fields. Their
 order is stored: add new ones at the end, with a default.

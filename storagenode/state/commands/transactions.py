@@ -1,7 +1,7 @@
 """Log commands for transactions. One entry holds a step's whole effect on the partition, which makes it atomic.
 
 In the two-phase commit, PREPARE locks each item with a *mark*, which holds the pending write. COMMIT applies the marks,
-and CANCEL drops them. An *attempt* is one try of a transaction. The *ledger* is the internal table of their outcomes.
+and CANCEL drops them.
 
 Layout, little endian and with sizes in bytes, after one byte of format version and one byte of command (`codec.py`):
 

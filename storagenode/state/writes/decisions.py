@@ -1,8 +1,7 @@
 """The decisions that a partition's leader can make on a write request.
 
 `PartitionMachine.decide` returns one, and `serving/writes.py` carries it out. A request may hold several *calls*, each
-one write or one transaction. A decision's `calls` says how many of them it covers; the rest are decided next. A
-*position* is an index in the partition's Raft log.
+one write or one transaction. A decision's `calls` says how many of them it covers; the rest are decided next.
 """
 
 import msgspec

@@ -1,8 +1,7 @@
 """Decides when a store takes a checkpoint. Pure.
 
-A *checkpoint* is a synced state inside a store's LMDB file, to which it returns after every stop. A read transaction
-*pins* it, so the pages that later writes free cannot be reused, and the file grows. A newer checkpoint releases them at
-the cost of two syncs. `upkeep/checkpointing.py` polls `urgency`.
+A read transaction *pins* the checkpoint, so the pages that later writes free cannot be reused, and the file grows. A
+newer checkpoint releases them at the cost of two syncs. `upkeep/checkpointing.py` polls `urgency`.
 """
 
 from dataclasses import dataclass
