@@ -6,16 +6,16 @@ from collections.abc import Iterable
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
+from trizone.cluster.impairments import Impairment, Shortage
 from trizone.cluster.replica_problems import ReplicaProblem
 from trizone.storagenode.control.replica_reports import problem_of
 from trizone.storagenode.disk_metrics import disk_metrics
 from trizone.storagenode.feeds.propagation import IndexLag
-from trizone.storagenode.impairment_metrics import impairment_metrics
 from trizone.storagenode.node import StorageNode
-from trizone.storagenode.paging_metrics import paging_metrics
 from trizone.storagenode.replica_metrics import error_positions, replica_metrics, table_metrics
 from trizone.storagenode.replicas.health import HealthState
 from trizone.storagenode.replicas.hosted import HostedReplica
+from trizone.storagenode.storage.paging.fetcher import FetchPurpose
 
 
 class StorageNodeMetrics(Collector):
@@ -70,8 +70,8 @@ class StorageNodeMetrics(Collector):
         yield from replica_metrics(node)
         yield from table_metrics(node)
         yield from disk_metrics(node.assembly.disk_meter.latest)
-        yield from impairment_metrics(node)
-        yield from paging_metrics(node)
+        yield from _impairment_metrics(node)
+        yield from _paging_metrics(node)
         yield _counter("snapshots_taken", "Checkpoints taken.", node.upkeep.checkpointing.taken)
         yield _counter(
             "snapshots_installed", "Replicas brought back by a snapshot.", node.transfers.installer.installed
@@ -134,6 +134,71 @@ def _snapshot_metrics(node: StorageNode) -> Iterable[Metric]:
     yield _gauge("last_snapshot_age_seconds", "Since the last checkpoint; -1: none was taken yet.", age)
     at = 0.0 if taken is None else round(node.clock.wall() - age)
     yield _gauge("last_snapshot_timestamp_seconds", "Unix time of the last checkpoint; 0: none since the start.", at)
+
+
+def _impairment_metrics(node: StorageNode) -> Iterable[Metric]:
+    """Yield whether the node is impaired, and the measurements that no histogram shows."""
+    impaired = GaugeMetricFamily(
+        "trizone_storagenode_impaired",
+        "1 while the node is impaired for this reason, probation included.",
+        labels=("reason",),
+    )
+    for reason in Impairment:
+        impaired.add_metric((reason.value,), node.impairment.reason == reason)
+    yield impaired
+    yield _counter("impairments", "Times the node became impaired.", node.assembly.impairment.monitor.times_impaired)
+    yield _gauge("flush_age_seconds", "How long the log has been waiting for the disk.", node.flusher.busy_for())
+    yield _gauge(
+        "peer_round_trip_seconds",
+        "Of a heartbeat to the nearest peer; 0 while the node sends none.",
+        node.assembly.impairment.monitor.signs.round_trip_s,
+    )
+    yield _broken_links(node)
+
+
+def _broken_links(node: StorageNode) -> Metric:
+    family = GaugeMetricFamily(
+        "trizone_storagenode_link_broken",
+        "1 while this node relays the requests of source to target, or its own heartbeats to target go unanswered.",
+        labels=("source", "target", "relayed"),
+    )
+    places = node.topology.nodes
+    links = {
+        (link.source, places[link.node].name, "true" if link.is_relayed else "false")
+        for link in node.assembly.endpoints.broken_links()
+        if link.node in places
+    }
+    for labels in sorted(links):
+        family.add_metric(labels, 1)
+    return family
+
+
+def _paging_metrics(node: StorageNode) -> Iterable[Metric]:
+    """Yield the waits for pages that are not in memory, the reads that they took, and what the node is short of."""
+    pages, labels = node.pages, ("purpose",)
+    waits = CounterMetricFamily(
+        "trizone_storagenode_page_waits",
+        "Times that a request, an apply or a job waited for pages from the disk.",
+        labels=labels,
+    )
+    seconds = CounterMetricFamily("trizone_storagenode_page_wait_seconds", "The sum of those waits.", labels=labels)
+    for purpose in FetchPurpose:
+        waits.add_metric((purpose.value,), pages.waits[purpose])
+        seconds.add_metric((purpose.value,), pages.waited_s[purpose])
+    yield from (waits, seconds)
+    yield _counter("page_reads", "Reads from the disk that fetched pages of stores.", pages.reads)
+    yield _counter("pages_read", "The pages that those reads fetched.", pages.pages_read)
+    yield _counter(
+        "loop_page_faults",
+        "Times that the event loop itself waited for a page, and all tables with it.",
+        node.loop_page_faults(),
+    )
+    short = GaugeMetricFamily(
+        "trizone_storagenode_short_of", "1 while this resource limits the node.", labels=("resource",)
+    )
+    for each in Shortage:
+        short.add_metric((each.value,), node.impairment.shortage == each)
+    yield short
 
 
 def _index_metrics(lags: list[IndexLag]) -> Iterable[Metric]:

@@ -383,10 +383,8 @@ class LmdbStore:
 
         Call this method, and later `walk.end`, on the thread that calls `write`.
         """
-        return self._reader_for(walk).next_slice(rows_max, self._walk_lock)
-
-    def _reader_for(self, walk: RowWalk) -> WalkReader:
-        return WalkReader(walk, self._environment, self.keys, self._plain_rows if walk.inflates else self._decrypted)
+        reader = WalkReader(walk, self._environment, self.keys, self._plain_rows if walk.inflates else self._decrypted)
+        return reader.next_slice(rows_max, self._walk_lock)
 
     def operation_ids(self, first_position: int = 0) -> Generator[OperationIdRow]:
         """Yield the operation id rows that begin at `first_position` or later, in order of position."""
