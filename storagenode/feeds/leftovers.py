@@ -1,7 +1,7 @@
 """Deletes the change rows that all readers have passed, where no client's write does.
 
-Each write to a store deletes only a few of them. So many are left when a stream is discarded or a backlog ends, and the
-leader then proposes empty READ entries, which delete more.
+Each write to a store deletes only a few such rows. So many are left when a stream is discarded or a backlog ends, and
+the leader then proposes empty READ entries, which delete more.
 """
 
 import asyncio

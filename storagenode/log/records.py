@@ -14,7 +14,7 @@ A record is a header of 32 bytes, little-endian, and a payload:
 | RESTARTED        | epoch      | position |                    |
 | MEMBERSHIP_AT    | replica    | position | opaque to the log  |
 
-An *epoch* is Raft's term, and a *position* its log index. INCARNATION counts the node's starts.
+INCARNATION counts the node's starts.
 
 MEMBERSHIP_AT holds the partition's set of replicas as of a position; 0 stands for the set that it began with. It voids
 any membership that was recorded at or after that position. An ENTRY of the kind "membership" has the same effect at its

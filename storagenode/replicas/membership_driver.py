@@ -2,9 +2,7 @@
 
 Auto-admin writes the replicas that a partition should have into its catalog *record*. Its *membership* is what its Raft
 log says that it has. `membership_steps.py` chooses the next step, such as adding a learner or a hand-over, and this
-module carries it out.
-
-Nothing changes during a split.
+module carries it out. Nothing changes during a split.
 """
 
 import asyncio

@@ -1,6 +1,6 @@
 """Feeds one replica's Raft core, and performs the core's `Effects` in the prescribed order.
 
-The core (`Replica`) only decides. An epoch is Raft's term, and a position is its log index.
+The core (`Replica`) only decides.
 """
 
 from collections.abc import Callable

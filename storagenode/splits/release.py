@@ -1,7 +1,7 @@
 """Gives a sealed replica's disk space back once its children no longer depend on it.
 
-The parent stays for a while, as streams and indexes still read its change rows. So it *releases* its items, and keeps
-only those rows and its metadata. `lineage.released_at` is the log position at which it did so, or 0 before that.
+The sealed parent stays for a while, as streams and indexes still read its change rows. So it *releases* its items, and
+keeps only those rows and its metadata. `lineage.released_at` is the log position at which it did so, or 0 before that.
 
 `participant.py` calls `secure`, `shrink_store` and `await_checkpoints` in this order, each until it succeeds. It keeps
 the result of `secure` in `parent.splitting.children_durable`.

@@ -82,7 +82,7 @@ class PinnedFile:
         return piece.data
 
     def compact_bytes(self, convert: Convert | None) -> int:
-        """Estimate the size of a file that is built from a packed copy of this state."""
+        """Estimate the size of a compact copy of this state."""
         with self._reading() as read:
             return compact_bytes(read, self.state, convert)
 

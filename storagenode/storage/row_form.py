@@ -94,7 +94,7 @@ class RowForm:
             return codec.open_page(islice(items, rows_max), size_max)
 
     def deflated_copy(self, rows: list[Row]) -> list[Row]:
-        """Return stored rows for a copy of the store, with the plain ones deflated. Sums and tallies stay valid."""
+        """Return stored rows with the plain ones deflated, to estimate a copy's size. Sums and tallies stay valid."""
         return [(key, self._deflated_again(key, stored)) for key, stored in rows]
 
     def _deflated_again(self, key: bytes, stored: bytes) -> bytes:

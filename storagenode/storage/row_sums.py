@@ -9,7 +9,7 @@ items cost no more than small ones.
 
 A store computes its new sum with `RowSum.after`, and calls `RowSum.take` once the write has succeeded. A `RowWalk` is
 the full scan, which `integrity/file_walk.py` makes in the order of the file. A *whole key* begins with one byte for the
-kind of row (`layout.py`). A *locked* replica lacks its encryption keys, and stores log entries unapplied (*deferred*).
+kind of row (`layout.py`).
 """
 
 import struct

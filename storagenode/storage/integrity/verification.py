@@ -2,8 +2,7 @@
 
 A damaged page can hide rows from a scan without any error. So backfills, exports and backups verify the store that they
 read. A *walk* (`row_sums.py`) checks each row's checksum and adds up the rows' hashes, which must equal the *row sum*
-that the store maintains. A walk is `whole` once it has reached the end, and `void` if it must start over. A `frozen`
-one checks the store as it was at one moment; any other follows the writes.
+that the store maintains. A walk is `whole` once it has reached the end, and `void` if it must start over.
 """
 
 from typing import Final
