@@ -34,6 +34,8 @@ TROUBLES = {
 """The lists of the status that are empty in a healthy cluster, each with a fault that fills it."""
 OF_GLOBAL_TABLES = "GlobalTableVersion|MultiRegionConsistency|Replicas|LatestStream(Arn|Label)|StreamSpecification"
 """The members that the described table has only with several regions."""
+EMPTY_KIND = "> disk_use > .* > snapshots: gone"
+"""A kind of bytes is left out while it has none, and only a folder from an older release has snapshots."""
 
 pytestmark = pytest.mark.timeout(900)  # longer than the checks' own deadlines, which give better messages
 
@@ -78,6 +80,7 @@ def test_json_metrics_health_checks_and_operations_are_kept(regions, tmp_path):
         for section, name in list(pending):
             expected = RECORDED[section][name]
             found = list(differences(expected, read(section, name, expected), section, name))
+            found = [each for each in found if not re.search(EMPTY_KIND, each)]
             if regions == 1:
                 found = [each for each in found if not re.search(f"> Table > ({OF_GLOBAL_TABLES}): gone", each)]
             if found:

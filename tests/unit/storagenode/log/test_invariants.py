@@ -40,7 +40,7 @@ BUGS = {
     "written once": write_twice,
     "earlier batches": write_out_of_order,
     "only a durable batch": lambda log: log.written(taken(log, LAST + 1)),
-    "snapshot covers": trim_without_a_snapshot,
+    "only covered entries go": trim_without_a_snapshot,
 }
 
 
