@@ -19,6 +19,7 @@ from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.running_time import RunningTime
 from trizone.cluster.runtime.waiting import wait_at_most
 from trizone.cluster.wire.replication_pb2 import SplitReply
+from trizone.dynamo.backoff import Backoff
 from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.core.store_errors import StoreError, StoreFull
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -39,6 +40,8 @@ ABANDONED_SECONDS: Final = 10.0
 CHECK_SECONDS: Final = 0.5
 RETRY_SECONDS: Final = 2.0
 """The pause after a step failed, such as on a full disk."""
+REFILLS: Final = Backoff(RETRY_SECONDS, 600.0)
+"""The pauses between copies for a child that is damaged again and again. It asks its peers meanwhile."""
 COPIES: Final = 2
 """A split needs space for the partition this many times: for the children's stores, and for the pages that they pin."""
 
@@ -133,8 +136,11 @@ class Participant:
         """Do what comes next: copy and endow, wait for the children's checkpoints, or shrink the store."""
         hosted, release = self.hosted, self._release
         children = [] if seal is None else self._children.hosted(hosted, seal)
-        if seal is None or any(map(self.will_endow, children)):
-            await self._attempt(self._copy_halves())
+        if (waiting := list(filter(self.will_endow, children))) or seal is None:
+            if (refills := max((each.lifecycle.swaps for each in waiting), default=0) - 1) >= 2:
+                await self._pause_after("a child keeps failing", REFILLS.delay(refills - 2))
+            if all(map(self.will_endow, waiting)):
+                await self._attempt(self._copy_halves())
             return
         are_durable = self._children.are_open(hosted, seal) and await release.secure(children)
         hosted.splitting.note_children(are_durable=are_durable)

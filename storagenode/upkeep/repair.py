@@ -77,10 +77,15 @@ class Repairs:
         self._replicas, self._topology = parts.replicas, parts.topology
         self._reopening = Reopening(parts, pace)
         self._busy: set[HostedReplica] = set()
+        self._failed_replays: dict[int, int] = parts.replicas.notes()  # by partition, since it last served
         self.repaired = 0
 
     def damaged(self, hosted: HostedReplica, fault: Damage, reason: str, covers: int = 0) -> None:
         """Record damage to this replica, and have it repaired. `covers` is a position that a peer's snapshot needs."""
+        if hosted.may_serve:
+            self._failed_replays.pop(hosted.partition_id, None)
+        elif not (hosted.needs_repair or hosted.dropped):
+            self._failed_replays[hosted.partition_id] = self._failed_replays.get(hosted.partition_id, 0) + 1
         hosted.lifecycle.change_health(Found(fault, reason, covers))
         self.resume(hosted)
 
@@ -126,9 +131,14 @@ class Repairs:
         return unapplied[count - 1] if count else hosted.replica.commit
 
     async def _repair(self, hosted: HostedReplica) -> None:
-        """Try local data and then the peers, with backoff, until the replica is intact or dropped."""
+        """Try local data and then the peers, with backoff, until the replica is intact or dropped.
+
+        A flaw in applying the log outlasts every repair. So after two failed replays, each repair takes a longer rest.
+        """
         offered: set[int] = set()  # the replicas that this repair has handed leadership to
         backoff = Backoff(RETRY_INTERVAL_S, RETRY_INTERVAL_MAX_S)
+        failures = self._failed_replays.get(hosted.partition_id, 0)
+        rest_s = backoff.delay(failures - 2) if failures >= 2 else 0.0
         try:
             while hosted.needs_repair:
                 if hosted.health.faults == {Damage.LOG_READ} and await self._resume_if_readable(hosted):
@@ -140,6 +150,9 @@ class Repairs:
                     await self._reopening.attempt(hosted)
                     if is_check and not hosted.needs_repair:  # nothing was damaged
                         return
+                    if rest_s:  # only now, since a store that has stood aside does not grow meanwhile
+                        await asyncio.sleep(rest_s)
+                        rest_s = 0.0
                     if not (await self._rebuild_locally(hosted) or self._parents.will_endow(hosted)):
                         pause_s = await self._rebuild_from_peer(hosted, pause_s)
                 except (OSError, StoreError) as error:
