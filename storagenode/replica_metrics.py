@@ -30,7 +30,7 @@ _OF_A_REPLICA: Final[tuple[tuple[str, str, Callable[[HostedReplica], float]], ..
     ("items", "Items that it holds.", lambda hosted: hosted.partition.applied.items),
     ("size_bytes", "DynamoDB's bytes of them.", lambda hosted: hosted.partition.applied.size),
     ("writes_waiting", "Writes proposed and not committed.", lambda hosted: len(hosted.answers)),
-    ("without_state", "1 while it waits for a snapshot.", lambda hosted: hosted.replica.lacks_state),
+    ("without_state", "1 while it waits for a snapshot.", lambda hosted: hosted.needs_snapshot),
 )
 _OF_A_TABLE: Final[tuple[tuple[str, str, Callable[[Usage], float]], ...]] = (
     ("consumed_read_capacity_units", "Read capacity units consumed.", lambda usage: usage.reads.consumed),

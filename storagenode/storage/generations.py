@@ -59,6 +59,7 @@ class Generations:
         self._serials = count(1)
         self._successors: list[tuple[Ids, StoreFolder]] = []  # not settled yet, in the order in which they took over
         self._unused: list[StoreFolder] = []
+        self._undeletable: set[str] = set()  # the paths that have been logged
         self._lock = threading.RLock()  # held across syncs, so the event loop must not take it
         self._places_are_durable = False
 
@@ -170,7 +171,11 @@ class Generations:
             if self._disk.list(self._staging):  # that process may have been killed before it synced its renames
                 for place in filter(self._disk.exists, (self._directory, self._next)):
                     self._disk.sync_directory(place)
-            self._disk.remove_tree(self._staging)
+            try:
+                self._disk.remove_tree(self._staging)
+            except PermissionError:  # `delete_unused` reports it
+                names = self._numbered(self._staging, 3)
+                self._unused = [StoreFolder(f"{self._staging}/{_name(*numbers)}") for numbers in names]
 
     def adopt(self, is_continued: Judge, is_needed: Judge, trash: Trash) -> None:
         """Settle the last generation of each replica that an earlier process has chosen, and that its log continues.
@@ -224,9 +229,14 @@ class Generations:
         """Delete the generations that nothing needs any more. One thread at a time may call it."""
         for folder in self._unused.copy():
             self._withdraw(folder)
-            with suppress(FileNotFoundError):
-                self._disk.remove_tree(folder.path)
-            self._unused.remove(folder)
+            try:
+                with suppress(FileNotFoundError):
+                    self._disk.remove_tree(folder.path)
+                self._unused.remove(folder)
+            except PermissionError as error:  # it holds an operator's files
+                if folder.path not in self._undeletable:
+                    self._undeletable.add(folder.path)
+                    _log.warning("the former store %s must be deleted by hand (%s)", folder.path, error)
 
     def _withdraw(self, folder: StoreFolder) -> None:
         """Make a folder durably staged, so that no power cut leaves half of it where a start would use it."""

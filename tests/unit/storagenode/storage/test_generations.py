@@ -255,3 +255,32 @@ def test_pages_that_are_never_written_stay_holes():
     generation.write_at(8192, b"page")
     assert generation.read_at(8190, 10) == b"\0\0page"
     generation.discard()
+
+
+def test_a_former_generation_that_cannot_be_deleted_holds_up_neither_others_nor_a_start(caplog):
+    node = Node()
+    (next(node.folder.glob("partitions/*")) / "read-only").mkdir()
+    remove_tree = node.disk.remove_tree
+
+    def refusing(path):
+        if list((node.folder / path).rglob("read-only")):
+            raise PermissionError(errno.EACCES, "Permission denied")
+        remove_tree(path)
+
+    node.disk.remove_tree = refusing
+    node.replace()
+    node.generation.keep()
+    node.generation = node.stores.stage(*IDS)
+    fill(node.generation.open_empty(), 100, 1)
+    node.replace()
+    node.close()
+    assert node.other_folders() == ["partitions.staged"]
+    assert len([each for each in caplog.messages if "by hand" in each]) == 1
+
+    stores = node.new_process()
+    stores.clear_staged()
+    stores.adopt(lambda _: True)
+    assert stores.has_unused
+    next(node.folder.rglob("read-only")).rmdir()
+    stores.delete_unused()
+    assert not (stores.has_unused or node.other_folders())
