@@ -18,6 +18,8 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
+from msgspec.structs import replace
+
 from trizone.cluster.flush_counts import FlushCounts
 from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.executor import BlockingExecutor
@@ -27,6 +29,7 @@ from trizone.storagenode.core.identity import Identity
 from trizone.storagenode.core.log_errors import LogBroken, LogContradicted, LogCorrupt, LogError, LogForgotten, LogFull
 from trizone.storagenode.core.store_errors import StoreFull, is_out_of_space
 from trizone.storagenode.log.node_log import NodeLog, Recovered
+from trizone.storagenode.log.recovered import log_continues
 from trizone.storagenode.log.segments import has_log
 from trizone.storagenode.replicas.health import WHOLE, Crashed, Damage, Found, after_restart, step
 from trizone.storagenode.replicas.health_file import load_healths, save_healths
@@ -86,6 +89,8 @@ def review_stores(
     custody.adopt_generations(recovered.replicas)
     checks_pages = suspects_pages(disk, data, stop)
     convert_stores(disk, data, stores, recovered.replicas, stop, checks_pages=checks_pages)
+    if stop is not LastStop.CLEAN:
+        _note_commits(disk, data, stop, recovered, stores)
     kept = custody.review(stop, checks_pages=checks_pages)
     unchecked = set(kept) if checks_pages else set()
     if stop is LastStop.MACHINE_CRASHED:
@@ -96,6 +101,24 @@ def review_stores(
         forget_crash(disk, data)
     stop_files.record_running(disk, data)
     stop_files.count_start(disk, data, stop)
+
+
+def _note_commits(disk: Disk, data: str, stop: LastStop, recovered: Recovered, stores: LmdbStores) -> None:
+    """Save the last entry that each store has applied, which proves that the log is committed so far.
+
+    A crash loop forgets these entries, since applying them again may be its cause.
+    """
+    healths, changed = load_healths(disk, data), {}
+    for found in recovered.replicas.values():
+        health = healths.get(found.replica, WHOLE)
+        epoch, position = max(health.committed, stores.last_applied(found.partition, found.replica))
+        if position and (stop is LastStop.KEEPS_CRASHING or not log_continues(found, position, epoch)):
+            epoch = position = 0
+        if (epoch, position) != health.committed:
+            changed[found.replica] = replace(health, committed=(epoch, position))
+    if changed:
+        with suppress(OSError):  # a full disk may first need the space of the stores that the start discards
+            save_healths(disk, data, healths | changed)
 
 
 def _require_replay(

@@ -65,6 +65,8 @@ class ReplicaHealth(msgspec.Struct, frozen=True, omit_defaults=True):
     """The position that a peer's snapshot must cover, because the local log is damaged there."""
     replay_to: tuple[int, int] = (0, 0)
     """The epoch and position at which replaying ends. A later epoch ends it too, as it may replace that entry."""
+    committed: tuple[int, int] = (0, 0)
+    """The epoch and position that its store had applied before a rollback. Replaying gets so far without a leader."""
     is_only_unchecked: bool = False
     """Whether its only fault is a crash, since which its pages have not been checked. Its rows are not in doubt."""
 
@@ -163,7 +165,8 @@ def step(health: ReplicaHealth, event: Event) -> ReplicaHealth:
         case NoSource() if health.is_damaged:
             return replace(health, state=HealthState.STRANDED, blocking_reason="")
         case Rebuilt(epoch, position) if health.is_damaged:
-            return ReplicaHealth(HealthState.REPLAYING, replay_to=max(health.replay_to, (epoch, position)))
+            target = max(health.replay_to, (epoch, position))
+            return ReplicaHealth(HealthState.REPLAYING, replay_to=target, committed=health.committed)
         case Reached(epoch, position) if (
             health.state is HealthState.REPLAYING and (epoch, position) >= health.replay_to
         ):
@@ -179,5 +182,5 @@ def after_restart(saved: ReplicaHealth, replay_to: tuple[int, int] | None) -> Re
     target = max(saved.replay_to, replay_to or (0, 0))
     if faults := saved.faults - LOG_FAULTS - {Damage.CHECKPOINT, Damage.SNAPSHOT}:
         state = HealthState.REPAIRING if Damage.CHECKPOINT in saved.faults else saved.state
-        return ReplicaHealth(state, faults, saved.reason, replay_to=target, is_only_unchecked=saved.is_only_unchecked)
-    return ReplicaHealth(HealthState.REPLAYING, replay_to=target) if any(target) else WHOLE  # (0, 0): no replay
+        return replace(saved, state=state, faults=faults, blocking_reason="", covers=0, replay_to=target)
+    return ReplicaHealth(HealthState.REPLAYING, replay_to=target, committed=saved.committed) if any(target) else WHOLE

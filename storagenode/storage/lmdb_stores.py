@@ -18,6 +18,7 @@ from trizone.storagenode.storage.begun_stores import BegunStores
 from trizone.storagenode.storage.checkpoints.record import (
     CheckpointKind,
     kind_of,
+    last_applied,
     read_record,
     remove_record,
     roll_back,
@@ -149,6 +150,10 @@ class LmdbStores:
     def structural_damage(self, partition: int, replica: int) -> str:
         """The first fault in a closed store's pages, which could crash the process; or empty."""
         return structural_damage(self._path(partition, replica))
+
+    def last_applied(self, partition: int, replica: int) -> tuple[int, int]:
+        """The epoch and position of the last entry that a rollback of a closed store would undo; (0, 0) if unknown."""
+        return last_applied(self._disk, self._path(partition, replica), (partition, replica))
 
     def roll_back(self, partition: int, replica: int) -> bool:
         """Return a closed store to its checkpoint; False if it has none, or the disk cannot read it."""

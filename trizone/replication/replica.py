@@ -96,6 +96,13 @@ class Replica(State):
             transitions.adopt_commit(self, position)
         return transitions.finish(self, effects)
 
+    def commit_recalled(self, position: int, epoch: int) -> Effects:
+        """Commit an entry that this replica had applied before it restarted, and all before it, if the log has it."""
+        if self.log.epoch_at(position) == epoch:
+            self.matched = max(self.matched, position)
+            transitions.commit_to(self, position)
+        return transitions.finish(self, EffectsBuilder())
+
     def propose(self, payloads: Sequence[bytes], now: float) -> Effects:  # noqa: ARG002
         """Append commands to the log, from `last_position` + 1 on. Call it only while `may_write` or `begins_log`."""
         assert self.may_write() or self.begins_log, "only a serving leader proposes"

@@ -13,7 +13,16 @@ from contextlib import closing, suppress
 from enum import Enum, auto
 from typing import Final
 
-from trizone.cluster.lmdb.meta import DATA_FILE, PageFault, decode_meta, read_roots, write_metas
+from trizone.cluster.lmdb.meta import (
+    DATA_FILE,
+    PageFault,
+    decode_meta,
+    newest_state,
+    read_meta,
+    read_roots,
+    write_metas,
+)
+from trizone.cluster.lmdb.pages import small_value
 from trizone.cluster.runtime.disk import Disk, File
 from trizone.cluster.runtime.files import read_file
 from trizone.dynamo.checksum import crc32
@@ -94,6 +103,21 @@ def roll_back(disk: Disk, folder: str) -> bool:
     with closing(disk.open(f"{folder}/{DATA_FILE}")) as data:
         write_metas(data, meta_page)
     return True
+
+
+def last_applied(disk: Disk, folder: str, owner: tuple[int, int]) -> tuple[int, int]:
+    """Return the epoch and position that a closed store has applied beyond its checkpoint, or (0, 0) if unknown.
+
+    That state may be torn, and could crash LMDB, so it is parsed here. A torn file may even show another store's page.
+    """
+    with suppress(OSError, OverflowError, PageFault, StoreBroken), closing(disk.open(f"{folder}/{DATA_FILE}")) as data:
+        state = newest_state(data.read_at)
+        if not (read_record(disk, folder) or b"").endswith(read_meta(data, state.page_bytes, state.transaction)):
+            formats = layout.format_row(*owner), layout.format_row(*owner, deflated=True)
+            if small_value(data.read_at, layout.FORMAT_KEY, state) in formats:
+                applied = layout.decode_applied(small_value(data.read_at, layout.APPLIED_KEY, state))
+                return applied.epoch, applied.position
+    return 0, 0
 
 
 def fits_record(disk: Disk, folder: str) -> bool:

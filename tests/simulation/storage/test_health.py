@@ -28,6 +28,7 @@ from trizone.storagenode.replicas.health import Damage, ReplicaHealth
 from trizone.storagenode.replicas.health_file import HealthFile
 from trizone.storagenode.serving.eventual_reads import EventualReads
 from trizone.storagenode.storage.integrity.verification import Verification
+from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.upkeep import repair
 
 pytestmark = pytest.mark.extended
@@ -108,8 +109,9 @@ async def a_store_serves_no_read_before_it_is_replayed(world):
         await world.settle()
         await asyncio.gather(*(node.crash(power_lost=True) for node in world.cluster.nodes))
     for _ in ("after the power cut", "after a kill"):
-        member.start()
-        await asyncio.sleep(2)
+        with patch.object(LmdbStores, "last_applied", return_value=(0, 0)):  # the cut has torn its newest state
+            member.start()
+            await asyncio.sleep(2)
         with patch.object(EventualReads, "is_last_resort", return_value=False):
             reply = await world.client.call("Scan", {"TableName": TABLE})
         assert reply is None or reply.error

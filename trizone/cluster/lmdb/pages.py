@@ -8,6 +8,7 @@ for searches, and check nothing: on a damaged page they return nonsense, or rais
 """
 
 import struct
+from bisect import bisect
 from typing import Final, NamedTuple
 
 from trizone.cluster.lmdb.meta import HEADER_BYTES, META_PAGES, PAGE_START, FileState, PageFault, Read
@@ -99,6 +100,19 @@ def read_nodes(read: Read, number: int, kind: int, state: FileState) -> tuple[by
     """Read the branch or leaf with this number, and return it with its nodes. Raises PageFault."""
     page = read(number * state.page_bytes, state.page_bytes) if number < state.pages else b""
     return page, checked_nodes(page, number, kind, state)
+
+
+def small_value(read: Read, key: bytes, state: FileState) -> bytes | None:
+    """Look up a row, checking each page. Return its value, or None unless that lies in a leaf. Raises PageFault."""
+    number = state.rows.root
+    for _ in range(state.rows.depth - 1):
+        _, nodes = read_nodes(read, number, BRANCH, state)
+        number = nodes.children[bisect(nodes.keys, key, lo=1) - 1]
+    leaf, nodes = read_nodes(read, number, LEAF, state)
+    if key not in nodes.keys:
+        return None
+    size, offset, pages = nodes.values[nodes.keys.index(key)]
+    return None if pages else leaf[offset : offset + size]
 
 
 def row_space(key_bytes: int, value_bytes: int, page_bytes: int) -> tuple[int, int]:

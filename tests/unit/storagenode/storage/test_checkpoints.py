@@ -3,6 +3,7 @@
 import errno
 import json
 import os
+import shutil
 from contextlib import closing
 from pathlib import Path
 from random import Random
@@ -19,9 +20,10 @@ from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.migration.old_stores import forget_checkpoints
 from trizone.storagenode.core.identity import accept_loss, start_identity
 from trizone.storagenode.core.store_errors import MapFull
+from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.checkpoints.schedule import Schedule, Unsaved
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
-from trizone.storagenode.storage.store import StoreBroken
+from trizone.storagenode.storage.store import Applied, StoreBroken, WriteBatch
 
 MIB = 1 << 20
 PAGE = os.sysconf("SC_PAGE_SIZE")
@@ -150,6 +152,34 @@ def test_a_record_that_does_not_fit_its_file_is_refused(stores, store, damage):
         "no file": data.unlink,
     }[damage]()
     assert stores.roll_back(1, 1) == (damage == "none")
+
+
+def test_the_last_applied_entry_is_told_only_beyond_the_checkpoint_and_to_its_owner(stores, store):
+    assert stores.last_applied(1, 1) == (0, 0)
+    store.write(WriteBatch(Applied(7, epoch=3)))
+    store.close()
+    assert stores.last_applied(1, 1) == (3, 7)
+    shutil.copytree(folder := store.folder.path, f"{folder[:-1]}2")
+    assert stores.last_applied(1, 2) == stores.last_applied(1, 3) == (0, 0)
+    assert stores.roll_back(1, 1)
+    assert stores.last_applied(1, 1) == (0, 0)
+
+
+def test_damage_never_changes_the_last_applied_entry(stores, store):
+    saved = store.space().file
+    store.write(WriteBatch(Applied(7, epoch=3)))
+    written = range(saved, store.space().file, PAGE)
+    store.close()
+    random, told = Random(1), set()
+    with open(f"{store.folder.path}/data.mdb", "r+b", buffering=0) as data:
+        content = data.read()
+        row = content.rindex(layout.encode_applied(store.applied()))
+        headers = [page + at for page in (0, PAGE, *written) for at in range(160)]
+        for offset in (*range(row - 20, row + 50), *headers):
+            os.pwrite(data.fileno(), bytes([content[offset] ^ random.randrange(1, 256)]), offset)
+            told.add(stores.last_applied(1, 1))
+            os.pwrite(data.fileno(), content[offset : offset + 1], offset)
+    assert told - {(0, 1)} == {(0, 0), (3, 7)}  # the first is the state before
 
 
 def test_checkpoints_are_forgotten_once_an_older_release_has_run(stores, store):
