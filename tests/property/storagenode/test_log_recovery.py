@@ -15,9 +15,10 @@ from trizone.cluster.runtime.disk import Disk
 from trizone.replication.effects import HardState
 from trizone.replication.messages import MEMBERSHIP as MEMBERSHIP_ENTRY
 from trizone.replication.messages import Entry
-from trizone.storagenode.log import LogBroken, LogCorrupt, NodeLog, Recovered
+from trizone.storagenode.core.log_errors import LogBroken, LogCorrupt
 from trizone.storagenode.log.batch import Batch, Put
 from trizone.storagenode.log.frames import FRAME_HEADER_BYTES, align, parse_frame_header
+from trizone.storagenode.log.node_log import NodeLog, Recovered
 from trizone.storagenode.log.records import (
     HARD_STATE,
     MEMBERSHIP_AT,

@@ -2,7 +2,7 @@
 
 from trizone.cluster.runtime.disk import Disk
 from trizone.replication.messages import Entry
-from trizone.storagenode.log import NodeLog, Recovered
+from trizone.storagenode.log.node_log import NodeLog, Recovered
 
 SEGMENT = 64 * 1024
 P, Q = 11, 22

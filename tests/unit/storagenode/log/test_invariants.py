@@ -5,7 +5,7 @@ import pytest
 from tests.support.simulated.disk import SimulatedDisk
 from tests.unit.storagenode.log.samples import REPLICA, P, entries, flush, open_log
 from trizone.replication.effects import HardState
-from trizone.storagenode.log import frame_entries
+from trizone.storagenode.log.records import frame_entries
 
 VOTED = HardState(5, 2)
 LAST = 40

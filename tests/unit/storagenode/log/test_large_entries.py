@@ -7,9 +7,9 @@ import pytest
 from tests.support.simulated.disk import SimulatedDisk
 from tests.unit.storagenode.log.samples import REPLICA, SEGMENT, P, Q, entries, flush, open_log
 from trizone.replication.messages import Entry
-from trizone.storagenode.log import LogFull, NodeLog
+from trizone.storagenode.core.log_errors import LogFull
 from trizone.storagenode.log.frame_files import FrameFiles
-from trizone.storagenode.log.node_log import BATCH_BYTES_MAX
+from trizone.storagenode.log.node_log import BATCH_BYTES_MAX, NodeLog
 
 LARGE = 3 * SEGMENT
 

@@ -12,10 +12,13 @@ from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.replication.effects import HardState
 from trizone.replication.messages import MEMBERSHIP as MEMBERSHIP_ENTRY
 from trizone.replication.messages import Entry
-from trizone.storagenode.log import Batch, LogBroken, LogCorrupt, LogFull, LogTrimmed, NodeLog, frame_entries, records
+from trizone.storagenode.core.log_errors import LogBroken, LogCorrupt, LogFull, LogTrimmed
+from trizone.storagenode.log import records
+from trizone.storagenode.log.batch import Batch
 from trizone.storagenode.log.frames import BLOCK
 from trizone.storagenode.log.index import LogIndex
-from trizone.storagenode.log.records import frame_record
+from trizone.storagenode.log.node_log import NodeLog
+from trizone.storagenode.log.records import frame_entries, frame_record
 from trizone.storagenode.log.recovery import Torn
 
 SMALL_FILES = SEGMENT // 2

@@ -3,8 +3,7 @@
 import pytest
 
 from trizone.replication.messages import FIRST_OF_EPOCH, Entry
-from trizone.storagenode.log import frame_entries, parse_entries
-from trizone.storagenode.log.records import HARD_STATE, HEADER_BYTES, frame_record
+from trizone.storagenode.log.records import HARD_STATE, HEADER_BYTES, frame_entries, frame_record, parse_entries
 
 ENTRIES = (Entry(3, 7, b""), Entry(3, 8, b"payload"), Entry(4, 9, b"\x00" * 5000, FIRST_OF_EPOCH))
 

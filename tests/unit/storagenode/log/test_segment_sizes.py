@@ -4,7 +4,8 @@ import pytest
 
 from tests.support.simulated.disk import SimulatedDisk
 from tests.unit.storagenode.log.samples import REPLICA, P, entries, flush
-from trizone.storagenode.log import NodeLog, segment_sizes
+from trizone.storagenode.log import segment_sizes
+from trizone.storagenode.log.node_log import NodeLog
 from trizone.storagenode.log.segment_sizes import segment_bytes_for
 
 MIB = 1 << 20

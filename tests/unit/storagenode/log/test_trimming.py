@@ -5,7 +5,9 @@ import pytest
 from tests.support.simulated.disk import SimulatedDisk
 from tests.unit.storagenode.log.samples import REPLICA, SEGMENT, P, Q, entries, flush, open_log
 from trizone.replication.effects import HardState
-from trizone.storagenode.log import LogTrimmed, NodeLog, frame_entries
+from trizone.storagenode.core.log_errors import LogTrimmed
+from trizone.storagenode.log.node_log import NodeLog
+from trizone.storagenode.log.records import frame_entries
 
 
 @pytest.fixture
