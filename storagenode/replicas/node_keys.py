@@ -13,7 +13,10 @@ from trizone.cluster.encryption.key_ring import KeyRing
 from trizone.cluster.encryption.key_service import KeyRefusedError, KeyUnreachableError
 from trizone.cluster.wire.common_pb2 import Refusal
 from trizone.dynamo.table import TableKeys
+from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
 
+KEYS_TIMEOUT_S: Final = 2.0
+"""How long a store's verification waits for keys that are on their way, as after a start."""
 UNAVAILABLE: Final = "The table's encryption keys are not available on the storage nodes; try again"
 NO_SERVICE: Final = "The table is encrypted, and a storage node has neither encryption_key_file nor kms_endpoint"
 
@@ -33,12 +36,13 @@ class NodeKeys:
         """Return the cipher, or None if the keys are refused or missing. Missing ones are fetched in the background."""
         return self.ring.cipher(keys) if self.ring is not None and self.active and not self.refusal(keys) else None
 
-    async def wait_for(self, keys: TableKeys, timeout_s: float) -> None:
-        """Wait until the key service has supplied or refused these keys, or has failed to answer."""
-        if self.ring is not None and self.active:
+    async def wait_for(self, keys: ReplicaKeys) -> None:
+        """Wait until the key service has supplied or refused a store's missing keys, or has failed to answer."""
+        if keys.missing and keys.record is not None and self.ring is not None and self.active:
             with suppress(TimeoutError, KeyRefusedError, KeyUnreachableError):
-                async with asyncio.timeout(timeout_s):
-                    await self.ring.load(keys)
+                async with asyncio.timeout(KEYS_TIMEOUT_S):
+                    await self.ring.load(keys.record.keys)
+            keys.refresh()
 
     def refusal(self, keys: TableKeys) -> str | None:
         """Return DynamoDB's error message while the key service refuses these keys, and otherwise None."""

@@ -19,8 +19,6 @@ from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.received_file import ReceivedFile
 from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES, Manifest
 
-KEYS_TIMEOUT_S: Final = 2.0
-"""How long the verification waits for encryption keys that are on their way, as after a start."""
 NO_FILE: Final = 1
 """No pinned file has this id. With any id, a request that wants no pieces gets no snapshot from release 0.7.0."""
 
@@ -108,9 +106,8 @@ class Download:
         async def count(_size: int) -> None:  # the file has passed the rate limit once
             on_step()
 
-        if store.encrypted and store.keys.missing and store.keys.record is not None:
-            await self._parts.keys.wait_for(store.keys.record.keys, KEYS_TIMEOUT_S)
-            store.keys.refresh()
+        if store.encrypted:
+            await self._parts.keys.wait_for(store.keys)
         try:
             with as_damaged_rows():
                 walk = store.begin_walk()

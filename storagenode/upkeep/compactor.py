@@ -24,11 +24,10 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
-from trizone.storagenode.replicas.replacing.live_copy import LiveCopies, SourceReplaced
+from trizone.storagenode.replicas.replacing.live_copy import LiveCopies
 from trizone.storagenode.replicas.replacing.replacer import HalfReplaced, NoRoom
 from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.storage.custody import is_settled
-from trizone.storagenode.storage.range_copy import SourceDamaged
 from trizone.storagenode.storage.store import StoreError
 
 COMPACT_INTERVAL_S: Final = 5.0
@@ -154,10 +153,6 @@ class Compactor:
                 return True
         except HalfReplaced:
             raise
-        except SourceReplaced:
-            pass
-        except SourceDamaged as error:
-            hosted.found_damage(error)
         except (OSError, StoreError) as error:
             if not (hosted.dropped or (isinstance(error, NoRoom) and self._parts.space.short)):
                 _log.warning("partition %d cannot be compacted: %s", hosted.partition_id, error)

@@ -19,11 +19,10 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
-from trizone.storagenode.replicas.replacing.live_copy import LiveCopies, SourceReplaced
+from trizone.storagenode.replicas.replacing.live_copy import LiveCopies
 from trizone.storagenode.replicas.replacing.replacer import HalfReplaced
 from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.storage.custody import is_settled
-from trizone.storagenode.storage.range_copy import SourceDamaged
 
 CHECK_SECONDS: Final = 1.0
 RETRY_SECONDS: Final = 10.0
@@ -63,26 +62,19 @@ class Encrypting:
                 await self._remove_leftovers()
 
     async def _attempt(self, hosted: HostedReplica) -> None:
+        """Copy all rows into an encrypted store and swap it in, unless the partition has split meanwhile."""
+        split = hosted.partition.split
         try:
-            await self._rewrite(hosted)
+            if await self._copies.rewrite(hosted, Cause.ENCRYPTION, lambda: hosted.partition.split == split):
+                self.rewritten += 1
         except HalfReplaced:
             raise
-        except SourceReplaced:
-            return
-        except SourceDamaged as error:
-            hosted.found_damage(error)
         except (OSError, StoreError) as error:
             _log.warning("the store of partition %d cannot be encrypted now: %s", hosted.partition_id, error)
             if not hosted.dropped:
                 self._not_before[hosted.partition_id] = self._clock.boottime() + RETRY_SECONDS
         except Exception as error:
             hosted.contain(ReplicaWork.ENCRYPTION, error)
-
-    async def _rewrite(self, hosted: HostedReplica) -> None:
-        """Copy all rows into an encrypted store and swap it in, unless the partition has split meanwhile."""
-        split = hosted.partition.split
-        if await self._copies.rewrite(hosted, Cause.ENCRYPTION, lambda: hosted.partition.split == split):
-            self.rewritten += 1
 
     async def _remove_leftovers(self) -> None:
         """Take the next step in removing plain data from the log and the trash, once all replicas are encrypted."""

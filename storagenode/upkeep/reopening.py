@@ -30,8 +30,6 @@ from trizone.storagenode.storage.formats import StoreUnknown
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.swap import Staged
 
-KEYS_TIMEOUT_S: Final = 2.0
-"""How long to wait for encryption keys that are on their way. Without them, the scrub verifies the rows later."""
 RELAPSE_S: Final = 600.0
 """A store that is damaged again so soon may have a flaw that the verification misses, so its peers are asked first."""
 
@@ -145,11 +143,9 @@ class Reopening:
             keys.learn_stored(row)
         if hosted.health.is_only_unchecked:
             return Staged(reopened, store)
-        if keys.missing and keys.record is not None:
-            await parts.keys.wait_for(keys.record.keys, KEYS_TIMEOUT_S)
-            keys.refresh()
+        await parts.keys.wait_for(keys)
         try:
-            with suppress(StoreLocked):
+            with suppress(StoreLocked):  # without the keys, the scrub verifies the rows later
                 await require_whole(store, parts.executor, hosted.pages, self._pace.take)
         except RowsDamaged as error:
             reopened.damage = error.__cause__ or error

@@ -29,7 +29,7 @@ from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.lmdb_generation import LmdbGeneration
 from trizone.storagenode.storage.paging.fetcher import FetchPurpose
 from trizone.storagenode.storage.paging.probe import Forecast
-from trizone.storagenode.storage.range_copy import STEP_BYTES, RangeCopy, Target
+from trizone.storagenode.storage.range_copy import STEP_BYTES, RangeCopy, SourceDamaged, Target
 from trizone.storagenode.storage.store import StoreError, WriteBatch
 from trizone.storagenode.storage.swap import Staged
 
@@ -171,9 +171,9 @@ class LiveCopies:
         return not all(self._encrypts.values())
 
     async def rewrite(self, hosted: HostedReplica, cause: Cause, is_wanted: Callable[[], bool]) -> bool:
-        """Copy all rows into a new generation, and swap it in. Return False once that is not wanted any more.
+        """Copy all rows into a new generation, and swap it in. Return False once that is not wanted or possible.
 
-        Raises NoRoom, SourceReplaced, SourceDamaged, HalfReplaced, and the disk's OSError or StoreError.
+        Damage in the source starts its repair. Raises NoRoom, HalfReplaced, and the disk's OSError or StoreError.
         """
         async with self._rewriting:
             if not (hosted.allows(StorePurpose.COPY) and is_wanted()):
@@ -181,11 +181,18 @@ class LiveCopies:
             if not has_room(self._space, cause, hosted.store.space().live):
                 raise NoRoom("the disk has no space for a copy")
             destination = Destination(hosted.partition_id, hosted.replica.replica, ALL_KEYS)
-            async with self.open(hosted, [destination], layout.VERSIONS, encrypts=cause is Cause.ENCRYPTION) as copy:
-                while not copy.rows.complete and is_wanted():
-                    await copy.advance()
-                replacement = Replacement(cause, partial(_finish_whole, hosted, copy), is_wanted)
-                return copy.rows.complete and await self._replacer.replace(hosted, replacement)
+            copying = self.open(hosted, [destination], layout.VERSIONS, encrypts=cause is Cause.ENCRYPTION)
+            try:
+                async with copying as copy:
+                    while not copy.rows.complete and is_wanted():
+                        await copy.advance()
+                    replacement = Replacement(cause, partial(_finish_whole, hosted, copy), is_wanted)
+                    return copy.rows.complete and await self._replacer.replace(hosted, replacement)
+            except SourceDamaged as error:
+                hosted.found_damage(error)
+            except SourceReplaced:
+                pass
+            return False
 
     @asynccontextmanager
     async def open(
