@@ -15,6 +15,7 @@ from tests.support.tiers import tiered
 from tests.support.waiting import until
 from trizone.storagenode.replicas.health import WHOLE, Damage
 from trizone.storagenode.storage import lmdb_generation
+from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.upkeep import encrypting
@@ -82,12 +83,22 @@ class Overlap:
 
         self.monkeypatch.setattr(owner, name, gated)
         self.gate.arm(self.member.executors[1])
+        self.step, may_begin = step, Checkpoints.may_begin.fget
+        self.monkeypatch.setattr(
+            Checkpoints, "may_begin", property(lambda each: may_begin(each) and not self.would_wait(each))
+        )
+
+    def would_wait(self, checkpoints):
+        """A new generation's first checkpoint waits until the former store is closed. The gate lets no thread wait."""
+        return self.step == "cleaning" and self.gate.is_holding and not checkpoints.is_settled
 
     async def repair(self):
-        """The checkpoint is damaged too, so the store is rebuilt from the log."""
-        if not self.hosted.store.is_stand_in and (keys := first_item_keys(self.hosted.store, 1)):
-            damage_row(self.hosted.store, keys[0], None)
-            self.hosted.store.checkpoints.begin(self.hosted.store.applied())()
+        """The checkpoint is damaged too if one can be taken, so that the store is rebuilt from the log."""
+        store = self.hosted.store
+        if not store.is_stand_in and (keys := first_item_keys(store, 1)):
+            damage_row(store, keys[0], None)
+            if not self.would_wait(store.checkpoints):
+                store.checkpoints.begin(store.applied())()
         self.member.process.call(self.hosted.events.damaged, self.hosted, Damage.ROW, "a bit flipped")
 
     async def peer(self):

@@ -24,6 +24,10 @@ class Gate:
         self._opened = asyncio.Event()
         self._loop_thread = threading.current_thread()
 
+    @property
+    def is_holding(self):
+        return self.held is not None and not self._is_open.is_set()
+
     def arm(self, executor):
         executor.run = partial(self._run, executor.run)
         self._is_armed = True
