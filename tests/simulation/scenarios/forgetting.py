@@ -3,11 +3,13 @@
 import asyncio
 from dataclasses import dataclass
 from random import Random
+from unittest.mock import patch
 
 from tests.simulation.faults.lost_writes import LOSSES, damage_newest_segment, roll_back
 from tests.simulation.harness.copies import DiskImage
 from tests.simulation.harness.replicas import follower, leader
 from tests.simulation.harness.snapshot_cluster import SMALL_STORES, run
+from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 
 ROLLBACK = "older disk"
 SAVED_SECONDS, BEYOND_THE_WAIT = 2.5, 10.0
@@ -24,6 +26,8 @@ class Case:
     third_lags: bool = True
     power_lost: bool = True
     writes: int = 5
+    takes_checkpoints: bool = True
+    """Whether a checkpoint may cover the lost writes. One that is ahead of its log proves the loss too."""
 
 
 def case_of(seed):
@@ -52,9 +56,10 @@ async def lose_newest_writes(world, case):
         await asyncio.sleep(SAVED_SECONDS)
     if case.third_lags:
         await third.crash(power_lost=True)
-    await world.write(case.writes)
-    await asyncio.sleep(0 if case.evidence == "nobody" else SAVED_SECONDS)
-    await asyncio.gather(*(each.crash(power_lost=case.power_lost) for each in (*cluster.nodes, cluster.auto_admin)))
+    with patch.object(Checkpoints, "may_begin", case.takes_checkpoints and Checkpoints.may_begin):
+        await world.write(case.writes)
+        await asyncio.sleep(0 if case.evidence == "nobody" else SAVED_SECONDS)
+        await asyncio.gather(*(each.crash(power_lost=case.power_lost) for each in (*cluster.nodes, cluster.auto_admin)))
     if case.damage == ROLLBACK:
         roll_back(victim, older)
     else:
@@ -72,6 +77,8 @@ def run_case(seed, case, **settings):
         await asyncio.sleep(case.holder_returns_after)
         holder.start()
         await asyncio.sleep(BEYOND_THE_WAIT)
+        # A holder whose store shows that the writes were committed stops, and does not let the others overwrite them.
+        assert "LogContradicted" not in str(world.cluster.failures), "acknowledged items are lost"
         assert (holder.up, third.up) == (True, True), "an intact node has stopped"
         world.cluster.start()
         await world.settle()

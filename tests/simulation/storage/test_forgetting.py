@@ -39,7 +39,7 @@ pytestmark = pytest.mark.extended
 MUTANTS = Mutants(run_case, seeds=range(1, 31), controlled=True)
 MUTANTS.add(
     "own count is ignored",
-    Case("last frame: body flipped", "own count"),
+    Case("last frame: body flipped", "own count", takes_checkpoints=False),
     "acknowledged items are lost",
     replaced(FlushCounts, "loss", lambda *_: ""),
 )
