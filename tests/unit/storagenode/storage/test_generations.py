@@ -283,4 +283,5 @@ def test_a_former_generation_that_cannot_be_deleted_holds_up_neither_others_nor_
     assert stores.has_unused
     next(node.folder.rglob("read-only")).rmdir()
     stores.delete_unused()
-    assert not (stores.has_unused or node.other_folders())
+    assert not stores.has_unused
+    assert not node.other_folders()
