@@ -31,7 +31,7 @@ class ReplicaState(StrEnum):
     RECOVERING = auto()
     """It is being repaired or replays its log, so that a read could miss rows."""
     UNREADABLE = auto()
-    """It is recovering from damage, and not only replaying."""
+    """It is recovering from damage to its store."""
     DAMAGED = auto()
     """Its store or its log is damaged."""
     BAD_ROWS = auto()
@@ -94,7 +94,7 @@ def health_states(health: ReplicaHealth) -> set[ReplicaState]:
     """Return the states that follow from a replica's health."""
     applies = {
         _State.RECOVERING: not health.serves,
-        _State.UNREADABLE: health.is_damaged and not health.serves,
+        _State.UNREADABLE: not (health.has_intact_rows or health.serves),
         _State.DAMAGED: health.is_damaged,
         _State.BAD_ROWS: not health.has_intact_rows,
         _State.HIDDEN_ROWS: health.hides_rows,

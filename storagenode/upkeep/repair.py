@@ -13,8 +13,11 @@ import asyncio
 import logging
 from bisect import bisect_right
 from collections import deque
+from contextlib import suppress
 from functools import partial
 from typing import Final
+
+from msgspec.structs import replace
 
 from trizone.cluster.runtime.pace import Pace
 from trizone.dynamo.backoff import Backoff
@@ -121,7 +124,7 @@ class Repairs:
         self.damaged(hosted, fault, "the log that it goes on with is damaged", self._end_of_damage(hosted, error))
 
     def _end_of_damage(self, hosted: HostedReplica, error: LogCorrupt) -> int:
-        """Return the last committed position in the damaged segment. The only running peer may lack later ones."""
+        """Return the last committed position in the damaged segment, which bounds the search of `_locate_damage`."""
         if hosted.dropped:  # the log has forgotten it too
             return 0
         unapplied = range(hosted.partition.applied.position + 1, hosted.replica.commit + 1)
@@ -261,6 +264,7 @@ class Repairs:
         While a peer is down, the pause is spent asking again, as long as that costs no download. If this replica
         still leads, every hand-over has come back to it, so it serves what it can before it asks.
         """
+        await self._locate_damage(hosted)
         if hosted.replica.role == "leader":
             await self._declare_beyond_repair(hosted)
             await self._ask_peers(hosted)  # one whose log is damaged cannot lead, but may have a store
@@ -279,6 +283,29 @@ class Repairs:
                 return 0.0
             outcomes = await self._ask_peers(hosted)
         return pause_s
+
+    async def _locate_damage(self, hosted: HostedReplica) -> None:
+        """Lower the position that a peer's state must cover to the log's last unreadable entry, by bisection.
+
+        The only running peer may lack the entries after that, and cannot get them, since this replica cannot lead.
+        """
+        covers = high = middle = hosted.health.covers
+        low = max(hosted.partition.applied.position + 1, hosted.replica.first_position)
+        while low < high:
+            if await self._is_readable(hosted, middle, high):
+                high = middle - 1
+            else:
+                low = middle
+            middle = (low + high + 1) // 2
+        if hosted.health.covers == covers:  # else it was rebuilt meanwhile
+            hosted.lifecycle.set_health(replace(hosted.health, covers=high))
+
+    async def _is_readable(self, hosted: HostedReplica, first: int, last: int) -> bool:
+        """Return whether the log has all of these entries intact."""
+        with suppress(LogError):
+            while first <= last and (entries := await self._reader.read(hosted.partition_id, first, PROBE_BYTES)):
+                first += len(entries)
+        return first > last
 
     async def _ask_peers(self, hosted: HostedReplica) -> set[FetchOutcome]:
         """Ask the leader, the other peers, and then again the reluctant ones, until the replica is intact."""

@@ -7,6 +7,7 @@ from unittest.mock import patch
 import pytest
 
 from tests.simulation.custody.driver import CONSTANTS, SEED, SETTINGS, Scene
+from tests.simulation.harness.replicas import flip_entry
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from tests.simulation.swarm.thresholds import lowered
 from tests.support.mutants.patches import edited, replaced
@@ -14,7 +15,7 @@ from tests.support.mutants.registry import Mutants
 from tests.support.mutants.suites import CheapMutantTests
 from tests.support.waiting import until
 from trizone.storagenode import starting
-from trizone.storagenode.replicas.health import HealthState
+from trizone.storagenode.replicas.health import Damage, HealthState
 from trizone.storagenode.replicas.loader import EntryLoader
 from trizone.storagenode.serving import eventual_reads
 from trizone.storagenode.serving.eventual_reads import EventualReads
@@ -147,7 +148,7 @@ async def crash_loop(scene, last):
         await scene.abort(last)
 
 
-async def leave_one_node(scene, restart, wait_s=4):
+async def leave_one_node(scene, restart, wait_s=4, state=HealthState.REPLAYING):
     """Restart the last node, whose log ends with a write that is not committed."""
     last = next(each for each in scene.nodes if each.hosted_of(INDEXED)[0].serving)
     end = last.hosted_of(INDEXED)[0].replica.last_position
@@ -156,7 +157,7 @@ async def leave_one_node(scene, restart, wait_s=4):
     assert last.hosted_of(INDEXED)[0].replica.durable > end
     await restart(scene, last)
     await asyncio.sleep(wait_s)
-    assert last.hosted_of(INDEXED)[0].health.state is HealthState.REPLAYING
+    assert last.hosted_of(INDEXED)[0].health.state is state
 
 
 async def reads_after(scene, restart=kill, counts=(ITEMS,)):
@@ -211,6 +212,31 @@ def test_a_power_cut_leaves_at_least_the_checkpoint(settings):
 
 def test_a_crash_loop_leaves_the_replay_to_a_leader():
     tell(lambda scene: reads_after(scene, crash_loop, (SAVED,)))
+
+
+def test_a_damaged_log_leaves_the_writes_before_the_damage():
+    async def restart(scene, last):
+        (hosted,) = last.hosted_of(INDEXED)
+        unsaved = last.node.log.read(hosted.partition_id, base_position(hosted.store) + 1, 1 << 20)
+        batches = [each.position for each in unsaved if len(each.payload) > 1000]
+        flip_entry(last, hosted.partition_id, batches[-1])
+        await scene.restart(last)
+
+    async def story(scene):
+        await scene.world.write(80)  # a start would refuse damage in the newest segment
+        await leave_one_node(scene, restart, state=HealthState.REPAIRING)
+        (last,) = (each for each in scene.nodes if each.up)
+        assert last.hosted_of(INDEXED)[0].health.faults == {Damage.LOG}
+        assert await ask(scene, "GetItem", Key=key(1)) == {"Item": item(1)}
+        assert await ask(scene, "GetItem", Key=key(1), ConsistentRead=True) is None
+        items = (await ask(scene, "Query", **QUERY))["Items"]
+        assert SAVED < len(items) < ITEMS
+        assert items == list(map(item, range(len(items))))
+        await asyncio.gather(*(scene.start(each) for each in scene.nodes if each.down))
+        await scene.wait(lambda: last.hosted_of(INDEXED)[0].may_serve)
+        assert last.hosted_of(INDEXED)[0].store.applied().items >= ITEMS
+
+    tell(story, **SMALL)
 
 
 def test_a_store_that_names_another_entry_than_the_log_commits_nothing():

@@ -2,9 +2,11 @@
 
 import asyncio
 
+from tests.simulation.harness.cluster import NodeMember
 from tests.simulation.harness.snapshot_cluster import SnapshotCluster
 from tests.simulation.harness.stores import damage_row, first_item_keys
 from tests.support.waiting import until
+from trizone.storagenode.log.index import segment_and_offset
 from trizone.storagenode.replicas.hosted import HostedReplica
 
 
@@ -44,6 +46,15 @@ def installed(made: SnapshotCluster, name: str) -> int:
 
 def replica(made: SnapshotCluster, name: str) -> HostedReplica:
     return made.hosted(name)[0]
+
+
+def flip_entry(member: NodeMember, partition: int, position: int) -> None:
+    """Flip a bit in the frame of the node's log that holds this entry."""
+    assert member.node is not None
+    locations, at = member.node.log._locations(partition, position)
+    segment, offset = segment_and_offset(locations[at])
+    paths = [path for path in member.disk.files() if f"log/{segment:016x}" in path]
+    member.disk.flip_bit(max(paths, key=member.disk.size_of), offset + 100)
 
 
 async def damage_checkpoint(hosted: HostedReplica) -> None:

@@ -12,11 +12,11 @@ from msgspec.structs import replace
 
 from tests.simulation.checkers.replicas import describe
 from tests.simulation.harness.noticed import logged_errors
+from tests.simulation.harness.replicas import flip_entry
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from tests.simulation.harness.stores import first_item_keys
 from tests.simulation.splits.steps import active, split
 from tests.support.waiting import until
-from trizone.storagenode.log.index import segment_and_offset
 from trizone.storagenode.state.commands.indexes import encode_read
 
 SETTINGS = {"scrub_interval": 2.0, "log_bytes_max": 1 << 20, "roll_call_seconds": 1.0}
@@ -34,7 +34,8 @@ class Survivors(NamedTuple):
     checkpoint: str = "flipped"
     """X's, which is lost with its store. Or "intact"."""
     logs: str = "X longer"
-    """Or "equal", "Y longer", "Y far behind", "Y diverged", or "Y diverged early": before X's log begins."""
+    """Or "equal", "Y longer", "Y far behind", "Y diverged", "Y diverged early": before X's log begins, or
+    "Y ends near damage": after the damaged entry, but within its segment."""
     y_store: str = "lost"
     """Or "intact", or "running" if Y never stops."""
     damaged_log: str = ""
@@ -136,9 +137,16 @@ class Scene:
             self.cluster
         )
         self.damaged_position = self.hosted(self.x).replica.last_position + 2
+        if logs == "Y ends near damage":
+            await self.world.write(4, keys=KEYS, at_once=1)
+            await asyncio.sleep(0.3)
+            self._isolate(self.y)
+            ends = (self.damaged_position, self.hosted(self.y).replica.last_position + 1)
         if self.state.damaged_log:
             await self._fill_segments()  # a start would refuse damage in the newest segment
-        if logs == "Y diverged":
+        if logs == "Y ends near damage":
+            assert len({self.x.node.log.segment_needed(self.partition, each) for each in ends}) == 1
+        elif logs == "Y diverged":
             await self._diverge(entries=30)
         elif logs.endswith("longer"):
             self._isolate(self.y if logs == "X longer" else self.x)
@@ -197,12 +205,13 @@ class Scene:
         self.committed = {at: leading.epoch_at(at) for at in range(leading.first_position, leading.commit + 1)}
         has_base = state.checkpoint == "intact" and "lost" not in state.store
         disks = [
-            self._holdings(x, has_store=state.store == "intact", has_checkpoint=has_base),
+            # A start returns to the checkpoint, so X's newest state counts only if the scene puts it into one.
+            self._holdings(x, has_store=state.store == "intact" and not has_base, has_checkpoint=has_base),
             self._holdings(y, has_store=state.y_store != "lost"),
         ]
         if state.damaged_log:
             side = "XY".index(state.damaged_log)
-            self.flip_entry((x, y)[side], self.damaged_position)
+            flip_entry((x, y)[side], self.partition, self.damaged_position)
             del disks[side].entries[self.damaged_position]
         self.is_recoverable = can_serve(disks, self.committed)
         self._isolate(x)
@@ -235,12 +244,6 @@ class Scene:
         if has_checkpoint and not replica.log_only:
             disk.states.add(member.node.log.snapshot_position(self.partition))
         return disk
-
-    def flip_entry(self, member, position):
-        locations, at = member.node.log._locations(self.partition, position)
-        segment, offset = segment_and_offset(locations[at])
-        paths = [path for path in member.disk.files() if f"log/{segment:016x}" in path]
-        member.disk.flip_bit(max(paths, key=member.disk.size_of), offset + 100)
 
     async def _stop(self, member, *, loses_store):
         for hosted in member.hosted_all():

@@ -6,15 +6,17 @@ from itertools import product, starmap
 import pytest
 
 from tests.simulation.checkers.liveness import liveness_violations
+from tests.simulation.harness.replicas import flip_entry
 from tests.simulation.harness.snapshot_cluster import run
 from tests.simulation.recovery.survivors import SETTINGS, Scene, Survivors, judge
-from tests.support.mutants.patches import replaced, wrapped
+from tests.support.mutants.patches import edited, replaced, wrapped
 from tests.support.mutants.registry import Mutants
 from tests.support.mutants.suites import MutantTests
 from tests.support.tiers import tiered
 from tests.support.waiting import until
 from trizone.replication.effects import NOTHING
 from trizone.replication.snapshots import SnapshotRules
+from trizone.storagenode.upkeep.repair import Repairs
 
 STORES = ("intact", "lost", "flipped", "flipped, known", "known, lost")
 LOGS = ("equal", "X longer", "Y longer", "Y far behind", "Y diverged", "Y diverged early")
@@ -28,9 +30,11 @@ FAMILIES = [
     product(["log replica"], STORES[:3], ["intact", "flipped"], LOGS[1:4], ["lost"]),
     product(["plain"], STORES[:3], ["intact", "flipped"], LOGS[1:4], ["lost"], ["X"]),
     product(["plain"], STORES[:3], ["intact", "flipped"], LOGS[1:3], ["lost"], ["Y"]),
+    product(["plain"], STORES[:3], ["intact"], ["Y ends near damage"], ["lost", "intact"], ["X"]),
 ]
 SMALL = [state for family in FAMILIES for state in starmap(Survivors, family)]
 STATES = [*SMALL, *(state._replace(size="large") for state in SMALL)]
+NEAR_DAMAGE = Survivors(store="intact", checkpoint="intact", logs="Y ends near damage", damaged_log="X")
 SAMPLE = [
     Survivors(),
     Survivors(store="known, lost"),
@@ -40,6 +44,7 @@ SAMPLE = [
     Survivors(kind="Y locked"),
     Survivors(kind="log replica", checkpoint="intact", logs="Y longer"),
     Survivors(damaged_log="Y"),
+    NEAR_DAMAGE,
     Survivors(store="flipped, known", size="large"),
     Survivors(store="flipped", checkpoint="intact", logs="Y far behind"),
 ]
@@ -57,6 +62,12 @@ _IGNORED_COMMIT = replaced(SnapshotRules, "peer_committed", lambda *_: NOTHING)
 MUTANTS.add("source ignores the asker's commit", Survivors(), "it stalls", _IGNORED_COMMIT)
 MUTANTS.add(
     "source with a lost store ignores the asker's commit", Survivors(store="known, lost"), "it stalls", _IGNORED_COMMIT
+)
+MUTANTS.add(
+    "asker needs all of a damaged segment",
+    NEAR_DAMAGE,
+    "it stalls",
+    edited(Repairs, "_locate_damage", "covers=high", "covers=covers"),
 )
 
 
@@ -92,7 +103,7 @@ def test_a_survivor_that_cannot_trust_the_end_of_its_log_does_not_vote():
     async def story(world):
         scene = Scene(world, Survivors(store="intact", checkpoint="intact", y_store="running"))
         await scene.prepare()
-        scene.flip_entry(scene.y, scene.hosted(scene.y).replica.last_position)
+        flip_entry(scene.y, scene.partition, scene.hosted(scene.y).replica.last_position)
         await scene.y.crash()
         scene.y.start()
         assert not await until(lambda: scene.x.leads, 5, 0.1)
