@@ -53,12 +53,16 @@ class WatchedStores(ScratchStores):
         return self._watched(super().begin(partition, replica), partition, replica)
 
     def roll_back(self, partition: int, replica: int) -> bool:
-        """A broken tree fails the start, before LMDB can end the test's process on it."""
+        """As always, and check the result."""
         is_kept = super().roll_back(partition, replica)
         if is_kept and not self.may_be_damaged():
-            damage = self.structural_damage(partition, replica)
-            assert not damage, damage
+            self.check_tree(partition, replica)
         return is_kept
+
+    def check_tree(self, partition: int, replica: int) -> None:
+        """Fail the start on a broken tree, before LMDB can end the test's process on it."""
+        damage = self.structural_damage(partition, replica)
+        assert not damage, f"the store of partition {partition} has a broken tree: {damage}"
 
     def _watched(self, store: LmdbStore, partition: int, replica: int) -> LmdbStore:
         sync = store.sync

@@ -20,6 +20,7 @@ from trizone.storagenode.splits import children
 from trizone.storagenode.splits.release import Release
 from trizone.storagenode.state.writes.deduplication import Deduplication
 from trizone.storagenode.storage import layout, range_copy
+from trizone.storagenode.upkeep.checkpointing import Checkpointing
 
 _SHAPE: Final = Shape(partitions=1, split_pause=SPLIT_PAUSE)
 _CALM: Final = {
@@ -63,12 +64,23 @@ def child_opened_empty():
     small_stores=False,  # its seeds were found with large ones
 )
 def parent_released_before_its_children_are_durable():
-    """If all nodes lose power right after the split, no snapshot has the items."""
+    """If all nodes lose power right after the split, no checkpoint has the items.
+
+    The children's first checkpoints are put off, since they would otherwise precede the parent's by mere order.
+    """
 
     async def secure(_self, children):
         return not any(child.replica.lacks_state for child in children)
 
-    with replaced(Release, "secure", secure):
+    def sparing_children(take):
+        async def changed(self, hosted):
+            birth = hosted.partition.lineage.birth
+            if birth is None or hosted.partition.split or self._parts.replicas.get(birth.parent) is None:
+                await take(self, hosted)
+
+        return changed
+
+    with replaced(Release, "secure", secure), wrapped(Checkpointing, "_take", sparing_children):
         yield
 
 

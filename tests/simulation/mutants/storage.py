@@ -1,6 +1,7 @@
-"""More broken rules for the simulation to find: those of logs, snapshots, stops and schemas, and of global indexes."""
+"""More broken rules for the simulation to find: those of logs, stores, stops and schemas, and of global indexes."""
 
 from collections.abc import Iterator
+from copy import replace
 from typing import Any, Final
 
 from tests.simulation.harness.shape import TRIMMING, Shape
@@ -10,7 +11,6 @@ from tests.simulation.mutants.replication import (
     ELECTIONS,
     FORGOTTEN_OPERATION,
     FORGOTTEN_VOTE,
-    LOSSES,
     LOST_ENTRY,
     SPLITS,
     UNEQUAL_REPLICAS,
@@ -33,7 +33,7 @@ from trizone.storagenode.storage.lmdb_generation import LmdbGeneration
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.write_batch import EMPTY
 
-_DAMAGED_STORE: Final = f"DB: |nothing had damaged them|is still damaged|{UNEQUAL_REPLICAS}"
+_DAMAGED_STORE: Final = f"has a broken tree|nothing had damaged them|is still damaged|{UNEQUAL_REPLICAS}"
 _WRONG_INDEX: Final = r"applied index rows twice|^index \S+ .* at "
 TRIMS: Final = Shape(partitions=1, settings={**TRIMMING, "log_keep_seconds": 0.5})
 _RESTARTS: Final = {"kill all nodes": 3.0, "power loss everywhere": 3.0, **ELECTIONS}
@@ -66,17 +66,17 @@ def count_the_tail_before_it_is_synced() -> Iterator[None]:
         yield
 
 
-# --- snapshots ---
+# --- generations and checkpoints ---
 
 
 @mutant(
     FORGOTTEN_OPERATION,
-    {**LOSSES, "power loss": 4.0, "isolate": 2.0, "stopped process": 2.0, "slow network": 4.0, "hand over": 3.0},
+    {"wiped disk": 4.0, "slow network": 2.0, "hand over": 3.0},
     shape=TRIMS,
     clients=10,
 )
-def operation_ids_left_out_of_a_snapshot() -> Iterator[None]:
-    """Whoever starts from a snapshot does what was done before once more."""
+def operation_ids_left_out_of_a_new_generation() -> Iterator[None]:
+    """Whoever starts from a peer's file does what was done before once more."""
     restored_at: dict[LmdbStore, int] = {}
     swap, read = LmdbGeneration.swap, LmdbStore.operation_ids
 
@@ -101,7 +101,7 @@ def checkpoint_without_its_position() -> Iterator[None]:
     """A checkpoint is said to reach further in the log than the state that it has pinned."""
 
     def make(begin: Any) -> Any:
-        return lambda self, applied=EMPTY: begin(self, applied._replace(position=applied.position + 20))
+        return lambda self, applied=EMPTY: begin(self, replace(applied, position=applied.position + 20))
 
     with wrapped(Checkpoints, "begin", make):
         yield
@@ -118,12 +118,11 @@ def clean_file_before_the_sync() -> Iterator[None]:
 
 
 def _checking_the_tree(open_store: Any) -> Any:
-    """Make a broken tree fail the start, before LMDB can end the test's process on it."""
+    """Check the stores without a checkpoint too, which no start rolls back."""
 
     def opened(self: WatchedStores, partition: int, replica: int) -> LmdbStore:
         if self.exists(partition, replica):
-            damage = self.structural_damage(partition, replica)
-            assert not damage, damage
+            self.check_tree(partition, replica)
         return open_store(self, partition, replica)
 
     return opened
