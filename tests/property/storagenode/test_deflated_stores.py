@@ -1,7 +1,6 @@
 """A store with plain and deflated rows, encrypted or not, equals a dict, and has the sum of one that never deflates."""
 
 import tempfile
-from contextlib import closing
 from random import Random
 
 import pytest
@@ -10,6 +9,7 @@ from hypothesis import strategies as st
 
 from tests.support.stored_rows import damaged_rows, deflated_keys, item, keys, plain_rows
 from tests.support.tiers import examples
+from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.dynamo import codec
 from trizone.dynamo.change import encode_change
@@ -17,6 +17,7 @@ from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.large_stores import LargeStores
 from trizone.storagenode.storage.lmdb_store import memory_store
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
+from trizone.storagenode.storage.range_copy import RangeCopy, Target
 from trizone.storagenode.storage.store import Applied, WriteBatch
 
 pytestmark = pytest.mark.extended
@@ -45,9 +46,14 @@ def batch_of(position, changed, has_blocks):
 
 def compact(stores, store):
     generation = stores.stage(1, 1)
-    with closing(store.copy(packed=True)) as copy:
-        generation.decode(copy.read(1 << 24))()
-    generation.open()
+    target = generation.open_empty()
+    target.keys = store.keys
+    target.write(WriteBatch(encrypts=store.encrypted))
+    copy = RangeCopy(store, [Target(target, ALL_KEYS)], layout.VERSIONS)
+    while not copy.complete:
+        copy.step()
+    copy.verify()
+    target.write(WriteBatch(store.applied()))
     generation.swap(store)
     generation.discard()
     store.checkpoints.begin(store.applied())()
@@ -85,7 +91,7 @@ def test_a_store_with_rows_of_all_forms_equals_a_dict(steps, encrypts, deflates)
                     store.keys = keys()
                 elif step == "compact":
                     compact(stores, store)
-                    touched = set(rows) if deflates else set()
+                    touched = set(rows)
                 else:
                     store.write(batch := batch_of(position, *step))
                     model.write(batch)
