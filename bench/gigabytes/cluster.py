@@ -52,9 +52,9 @@ class Cluster:
         """The storage nodes' directories."""
         return sorted(path for path in (self.data / "nodes").iterdir() if path.is_dir())
 
-    def start(self, more_settings: Sequence[str] = ()) -> None:
-        """Start all processes, and wait until they are ready."""
-        arguments = [f"--set={setting}" for setting in (*self._settings, *more_settings)]
+    def start(self, options: Sequence[str] = ()) -> None:
+        """Start all processes with these further options of `trizone up`, and wait until they are ready."""
+        arguments = [*(f"--set={setting}" for setting in self._settings), *options]
         endpoint, _ = self._running.enter_context(running_cluster(self.data, arguments, self._source))
         self.endpoint = endpoint.rstrip("/")
 
