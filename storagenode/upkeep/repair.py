@@ -288,17 +288,20 @@ class Repairs:
         """Lower the position that a peer's state must cover to the log's last unreadable entry, by bisection.
 
         The only running peer may lack the entries after that, and cannot get them, since this replica cannot lead.
+        If its store is damaged too, and the read errors have passed, any state will do that the log continues.
         """
         covers = high = middle = hosted.health.covers
-        low = max(hosted.partition.applied.position + 1, hosted.replica.first_position)
+        low = hosted.partition.applied.position + 1 if hosted.health.has_intact_rows else 0
+        low = max(low, hosted.replica.first_position - 1)
         while low < high:
             if await self._is_readable(hosted, middle, high):
                 high = middle - 1
             else:
                 low = middle
             middle = (low + high + 1) // 2
-        if hosted.health.covers == covers:  # else it was rebuilt meanwhile
+        if high < covers == hosted.health.covers:  # the last differs if it was rebuilt meanwhile
             hosted.lifecycle.set_health(replace(hosted.health, covers=high))
+            hosted.replica.snapshots.forget_leader()  # an earlier request has asked for more; a leader asks again
 
     async def _is_readable(self, hosted: HostedReplica, first: int, last: int) -> bool:
         """Return whether the log has all of these entries intact."""

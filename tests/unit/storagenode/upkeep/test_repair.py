@@ -116,6 +116,29 @@ async def test_a_replica_goes_on_once_the_disk_reads_its_log_again(failing_s, as
 
 
 @in_virtual_time
+async def test_a_damaged_store_needs_no_state_beyond_entries_that_can_be_read_again(peers):
+    """The only running peer may lack them, and could not get them from a replica that cannot lead."""
+    node, hosted = node_with_follower(peers)
+    hosted.applying.paused = True
+    receive(hosted, leader_with_an_item().put(item("b", 1)).payload)
+    node.write_log()
+    wanted = []
+    peers.on_request = lambda: wanted.append(hosted.replica.wanted_snapshot)
+
+    def fail(*_):
+        raise OSError(errno.EIO, "the disk fails")
+
+    node.disk.fault = fail
+    node.upkeep.repairs.log_damaged(hosted, LogUnreadable(1, 0, "the disk fails"))
+    node.upkeep.repairs.damaged(hosted, Damage.DIVERGED, "rows are lost")
+    await node.run_for(RETRY_INTERVAL_S / 2)
+    assert wanted[-1] == hosted.replica.commit
+    node.disk.fault = None
+    await node.run_for(2 * RETRY_INTERVAL_S)
+    assert wanted[-1] <= hosted.replica.first_position
+
+
+@in_virtual_time
 async def test_the_start_and_the_end_of_a_fetch_are_reported(peers):
     node, hosted = node_with_follower(peers)
     node.upkeep.repairs.damaged(hosted, Damage.DIVERGED, "rows are lost")
