@@ -2,6 +2,7 @@
 
 import asyncio
 from contextlib import nullcontext
+from functools import partial
 from random import Random
 from unittest.mock import patch
 
@@ -115,7 +116,7 @@ def test_a_finished_transfer_does_not_fill_the_log_before_its_lease_ends(hands_o
 MUTANTS = Mutants()
 MUTANTS.add(
     "no lease keeps the log",
-    installs_slowly_beside_writes,
+    partial(installs_slowly_beside_writes, "nearly full log"),  # a shorter one is kept for any absent follower
     "the download begins again",
     replaced(LogLeases, "first_leased", lambda *_: None),
 )
