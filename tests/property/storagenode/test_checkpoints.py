@@ -243,7 +243,13 @@ def _run_all(seed, _):
 
 DAMAGED = "in cut_power: .*(structural_damage|raw_items)"
 MUTANTS = Mutants(_run_all, seeds=range(20))
-MUTANTS.add("no pin", None, DAMAGED, replaced(lmdb_environment.Environment, "_pin", lambda self: _NoPin(self._begin())))
+MUTANTS.add(
+    "no pin",
+    None,
+    DAMAGED,
+    replaced(lmdb_environment.Environment, "_pin", lambda self: _NoPin(self._begin())),
+    replaced(Checkpoints, "require_pin", lambda *_: None),  # or the first write would notice
+)
 MUTANTS.add(
     "the old pin ends before the new record",
     None,
@@ -252,7 +258,10 @@ MUTANTS.add(
 )
 MUTANTS.add("no sync of the file", None, DAMAGED, replaced(Checkpoints, "_sync_file", lambda _: None))
 MUTANTS.add("no sync of the names", None, "a checkpoint is lost", replaced(Checkpoints, "sync_names", lambda _: None))
-MUTANTS.add("no new pin after a kill", None, DAMAGED, replaced(Checkpoints, "resume", lambda _, **__: None))
+_RESUMED = "self.recorded = self._pin.id()"
+MUTANTS.add(
+    "no new pin after a kill", None, DAMAGED, edited(Checkpoints, "resume", _RESUMED, f"{_RESUMED}; self._release()")
+)
 MUTANTS.add(
     "a resize ends the pin", None, DAMAGED, replaced(Checkpoints, "unpinned", lambda self: nullcontext(self.close()))
 )
