@@ -21,7 +21,8 @@ from tests.support.sources import HAS_GIT, ROOT
 from trizone.__main__ import main
 
 READY = "Trizone is ready at "
-START_S = 30.0
+START_S = 90.0
+"""Only ends a start that hangs. Beside other clusters, each process may get a tenth of a core for its imports."""
 
 
 def trizone_command(*arguments: str) -> list[str]:
