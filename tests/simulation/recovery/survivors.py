@@ -157,6 +157,7 @@ class Scene:
         """Give X a base of its present state, and no later one."""
         x = self.x
         x.process.call(hosted.applying.flush)
+        assert await until(lambda: not hosted.applying.entries)
         if not hosted.store.applied().position:
             return
         hosted.store.persist()
