@@ -32,10 +32,8 @@ LOADED, GROWN = 0.95, 1.01
 """The partition's items after the load, and at its split, as shares of `partition_bytes`."""
 SETTINGS = ("partitions_per_table=1", "split_interval=86400")
 """The second keeps the load from splitting the partition for its heat, and from moving its leader."""
-QUICK_SCRUB = ("--set=scrub_interval=20", f"--set=scrub_bytes_per_second={512 << 20}")
+QUICK_SCRUB = {"scrub_interval": 20, "scrub_bytes_per_second": 512 << 20}
 """At the default limit, the scrub of a full partition would take most of an hour beside clients."""
-USUAL_SCRUB = ("--unset=scrub_interval", "--unset=scrub_bytes_per_second")
-"""A cluster remembers its settings, so the later steps would otherwise run beside the quick scrub."""
 SETTLE_S = 45.0
 """After a start, any replica may win the election, and hands over to the preferred leader within this time."""
 DISK_INTERVAL_S = 1.0
@@ -54,7 +52,7 @@ class Life:
         self._items = VersionedItems(self._versions)
         settings = [*SETTINGS, f"partition_bytes={partition_bytes}", *options.set]
         self._cluster = Cluster(folder / "data", ROOT, settings)
-        self._scrub_options = USUAL_SCRUB
+        self._scrubs_quickly = False
 
     @contextmanager
     def running(self, *, was_interrupted: bool) -> Iterator[None]:
@@ -62,7 +60,7 @@ class Life:
         cluster = self._cluster
         try:
             with cluster.meter.sampling():
-                cluster.start(self._scrub_options)
+                cluster.start(self._scrub_options())
                 if TABLE in call(cluster.endpoint, "ListTables", {})["TableNames"]:
                     self._delete_unfinished_backups()
                     self._settle()
@@ -77,7 +75,7 @@ class Life:
     def run(self, name: str) -> StepRecord:
         """Measure one step beside the clients, and then check all items. Raises WrongItemsError."""
         cluster, meter = self._cluster, self._cluster.meter
-        self._use_scrub(QUICK_SCRUB if name == "scrub" else USUAL_SCRUB)
+        self._use_scrub(quickly=name == "scrub")
         share = 1.0 if name == "serve" else self._options.beside
         epoch, pids = max(each.epoch for each in self._partitions()), self._pids()
         partitions = {each.partition for each in self._partitions()}
@@ -163,13 +161,20 @@ class Life:
     def _wait_for_replicas(self) -> None:
         wait_until(self._cluster.catching_up(), "all replicas")
 
-    def _use_scrub(self, options: tuple[str, str]) -> None:
-        """Restart the cluster, unless it runs with these options."""
-        if options != self._scrub_options:
-            self._scrub_options = options
+    def _use_scrub(self, *, quickly: bool) -> None:
+        """Restart the cluster, unless it already scrubs at this pace."""
+        if quickly != self._scrubs_quickly:
+            self._scrubs_quickly = quickly
             self._cluster.stop()
-            self._cluster.start(options)
+            self._cluster.start(self._scrub_options())
             self._settle()
+
+    def _scrub_options(self) -> list[str]:
+        """Return the options of `trizone up` for the scrub's pace. A cluster remembers a setting until it is unset."""
+        if self._scrubs_quickly:
+            return [f"--set={name}={value}" for name, value in QUICK_SCRUB.items()]
+        given = {setting.partition("=")[0] for setting in self._options.set}
+        return [f"--unset={name}" for name in QUICK_SCRUB if name not in given]
 
     def _settle(self) -> None:
         """Wait until a start's elections and hand-overs are over, so that they count for no step."""
