@@ -38,7 +38,7 @@ def _rejoins(partition: Partition, node: NodePlace) -> bool:
 
 
 def _will_serve_later(hosted: HostedReplica) -> bool:
-    """Return whether the replica is recovering, doubts its log, or lacks encryption keys that were not refused.
+    """Return whether the replica is recovering, or lacks encryption keys that the key service has not refused.
 
     The restart must wait for such keys: while that service is unreachable, the next node may be the last that has
     them in memory.
@@ -46,6 +46,6 @@ def _will_serve_later(hosted: HostedReplica) -> bool:
     if hosted.is_halted:
         # If all are halted, mended code must reach them. But a rebuild shows that only this node's release is at fault.
         return not hosted.errors.may_be_rebuilt
-    if ReplicaState.RECOVERING in hosted.lifecycle.states or hosted.replica.doubt.seconds:  # see `election.Doubt`
+    if ReplicaState.RECOVERING in hosted.lifecycle.states:
         return True
     return hosted.locked and hosted.not_serving().reason != Refusal.KEY_REFUSED

@@ -57,6 +57,7 @@ class SnapshotRules:
         effects = EffectsBuilder()
         state.snapshot_need.lacks_state = False
         state.applied = state.applying
+        transitions.adopt_commit(state, state.leader_commit)  # it may now have all of that, which ends its doubt
         transitions.trim_memory(state)  # evicts the cached entries that are now applied
         return transitions.finish(state, effects)
 

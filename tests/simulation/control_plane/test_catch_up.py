@@ -46,6 +46,26 @@ def test_a_node_is_in_sync_only_with_the_writes_that_it_missed(source):
     run(1, story)
 
 
+@pytest.mark.rotating
+def test_idle_partitions_are_in_sync_after_all_nodes_restart_and_one_is_rebuilt():
+    async def story(world):
+        await world.start()
+        await world.write(120, keys=1, at_once=1)
+        await world.rest()
+        nodes = world.cluster.nodes
+        for turn, emptied in enumerate(nodes):
+            for member in nodes:
+                await member.crash()
+            emptied._forget_stores()
+            await asyncio.sleep(0.013 * turn)  # shifts the installations against the heartbeats
+            for member in nodes:
+                member.start()
+            assert await until(lambda: all(map(synced, nodes)), 40)
+            await world.settle()
+
+    run(3, story, partitions=4)
+
+
 def test_a_cold_start_needs_a_majority_and_no_auto_admin():
     async def story(world):
         await world.start()
