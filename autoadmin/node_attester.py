@@ -35,7 +35,7 @@ class NodeAttester:
 
     def heard(self, report: node_pb2.Report) -> None:
         """Record a report's flush count. Unless that shows a loss, forget the node's last failure."""
-        if self._member.attester.roll_call.hear(report.node.node, report.stamp):
+        if self._member.attester.hear(report.node.node, report.stamp):
             self._failures.pop(report.node.node, None)
 
     async def answer(self, message: bytes) -> bytes:

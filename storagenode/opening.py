@@ -75,7 +75,7 @@ def open_parts(
     plain = PlainData(disk, data, is_watched=seams.ring is not None, is_new=identity.incarnation == 1)
     catalog.topology = load_catalog(disk, data)
     random = Random(seams.random.below(1 << 62))
-    attester = _attester(settings, seams, identity, recovered.flushes, counts)
+    attester = _attester(settings, seams, identity, recovered.flushes, counts, space)
     replicas = ReplicaDirectory()
     opened.callback(replicas.close)
     flusher = Flusher(log, seams.log_executor, clock, attester=attester)
@@ -130,12 +130,18 @@ def open_parts(
 
 
 def _attester(
-    settings: StorageNodeSettings, seams: Seams, identity: Identity, log_flushes: int, counts: FlushCounts
+    settings: StorageNodeSettings,
+    seams: Seams,
+    identity: Identity,
+    log_flushes: int,
+    counts: FlushCounts,
+    space: DiskSpace,
 ) -> Attester:
     """Create the attester, and decide whether replicas must wait for the roll call."""
     run = identity.incarnation << RUN_BITS | seams.random.below(1 << RUN_BITS)  # unique even on a restored disk
     executor = seams.log_executor if settings.ephemeral else seams.counts_executor or seams.executor
-    attester = Attester(identity.node, run, identity.counted(log_flushes), counts, executor)
+    attester = Attester(identity.node, run, identity.counted(log_flushes), counts, executor, space.write_metadata)
+    attester.roll_call.wait_s = seams.roll_call_s
     attester.roll_call.is_waiting = identity.incarnation > 1 and not settings.ephemeral
     return attester
 

@@ -11,6 +11,7 @@ from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.wire.common_pb2 import ExpiringCertificate
+from trizone.replication.roll_call import WAIT_SECONDS
 from trizone.storagenode.replicas.error_log import tell_tests
 from trizone.storagenode.storage.checkpoints.schedule import Schedule
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
@@ -63,5 +64,7 @@ class Seams:
     """Returns the certificates of the process whose renewal is due."""
     needs_mincore: bool = False
     """Whether a filter of system calls keeps the process from fetching pages."""
+    roll_call_s: float = WAIT_SECONDS
+    """How long the node waits after a restart for a peer that is not known to be out, nor to have been its partner."""
     list_sizes: Callable[[str], Mapping[str, int]] | None = None
     """Returns the bytes on disk of all that a folder holds, by relative path. With None, the disk use is unknown."""

@@ -1,21 +1,28 @@
 """Runs the roll call of a member of auto-admin: the check, after a start, that it still has all that it once flushed.
 
 Each member counts its flushes, and the others remember that count as its *attesters*. A member that hears of a higher
-count than its own has lost data, and stops. `trizone/replication/roll_call.py` has the rules.
+count than its own has lost data, and stops. `trizone/replication/roll_call.py` has the rules. It also
+records which member is out, and after a start waits for its last partner (`trizone/replication/partners.py`).
 """
 
 import asyncio
-from collections.abc import Callable
+import logging
+from collections.abc import Callable, Iterable
 
 from trizone.autoadmin.consensus.records import MemberRecord
 from trizone.autoadmin.consensus.state import damaged
+from trizone.autoadmin.consensus.wire import PARTITION
 from trizone.cluster.flush_counts import Attester, FlushCounts
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.random_source import RandomSource
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settings import AutoAdminSettings
+from trizone.replication import partners
+from trizone.replication.lease import NEVER
 from trizone.replication.replica import Replica
-from trizone.replication.roll_call import RUN_BITS
+from trizone.replication.roll_call import RUN_BITS, WAIT_SECONDS
+
+_log = logging.getLogger(__name__)
 
 
 class MemberAttester(Attester):
@@ -28,6 +35,7 @@ class MemberAttester(Attester):
         executor: BlockingExecutor,
         random: RandomSource,
         record: MemberRecord,
+        wait_s: float = WAIT_SECONDS,
     ) -> None:
         """Begin the roll call with `record`, the member's state at this start. Raises StateError if that lacks flushes.
 
@@ -41,25 +49,67 @@ class MemberAttester(Attester):
         run = record.incarnation << RUN_BITS | random.below(1 << RUN_BITS)
         super().__init__(record.replica, run, record.flushes, counts, executor)
         self.roll_call.is_waiting = record.incarnation > 1 and not settings.ephemeral
+        self.roll_call.wait_s = wait_s
+        self.roll_call.on_old_copy = self._distrust_all
+        self.doubt = self.roll_call.new_doubt()
+        """The doubt of the member's replica, which outlasts a reload of that."""
         self._settings = settings
+        self._core: Callable[[], Replica | None] = lambda: None
+        self._review_at = NEVER
+
+    @property
+    def out_voters(self) -> frozenset[int]:
+        """The other members that may lack committed changes."""
+        return self.out.get(PARTITION, frozenset())
 
     def start(self, tasks: Tasks, core: Callable[[], Replica | None]) -> None:
         """Start the background work. `core` gives the member's current replica."""
-        for work in (self._end_wait(core), self._stop_after_loss(), self.run_saving()):
+        self._core = core
+        if self.has_lost_partners:
+            self._distrust_all()
+        for work in (self._end_wait(), self._stop_after_loss(), self.run_saving()):
             tasks.essential(work)
 
     def admits(self, core: Replica) -> bool:
         """Return whether the replica may take messages: no loss is proved, and it waits for no voter's answer."""
-        return self.roll_call.admits(core.voters - {core.replica})
+        return self.roll_call.admits(core)
 
-    async def _end_wait(self, core: Callable[[], Replica | None]) -> None:
-        """Stop waiting for the other members' answers after `roll_call_seconds`."""
-        await asyncio.sleep(self._settings.roll_call_seconds)
-        replica = core()
-        if replica is not None and not self.admits(replica):
-            # A restarted replica doubts its log, and its vote then counts only in a unanimous election. End that too,
-            # or the member that has not answered would block every election.
-            replica.doubt.end()
+    def review(self, core: Replica, now: float) -> None:
+        """Update who is out, if the member leads and that is due."""
+        if self.is_ticking and now >= self._review_at:
+            self._review_at = now + partners.REVIEW_SECONDS * core.timing.scale
+            partners.review(core)
+            self.record_out(PARTITION, core.out)
+
+    def adopt(self, core: Replica, leader: int, out: Iterable[int]) -> None:
+        """Take over from a heartbeat who is out."""
+        partners.adopt(core, leader, out)
+        self.record_out(PARTITION, core.out)
+
+    def awaited(self, now: float) -> frozenset[int]:
+        """Return the members for which this one waits without a time limit, because they may alone have changes."""
+        core = self._core()
+        if core is None or self.roll_call.is_waiting:
+            return frozenset()
+        voters = partners.awaited(core, now)
+        return voters - self.roll_call.answered or voters
+
+    def go_on_without_awaited(self) -> None:
+        """Give up the changes that only the awaited members may have."""
+        _log.warning("this member goes on without the member for which it has waited")
+        self.doubt.end()
+
+    def _distrust_all(self) -> None:
+        if (core := self._core()) is not None:
+            partners.distrust_all(core)
+            self.record_out(PARTITION, core.out)
+
+    async def _end_wait(self) -> None:
+        """End the short wait for the other members' answers."""
+        await asyncio.sleep(self.roll_call.wait_s)
+        core = self._core()
+        if core is None or not self.admits(core):
+            self.doubt.wait_s = 0.0  # or an election would wait for the same member again
         self.roll_call.is_waiting = False
 
     async def _stop_after_loss(self) -> None:

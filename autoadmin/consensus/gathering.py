@@ -34,7 +34,7 @@ from trizone.autoadmin.consensus.wire import (
 )
 from trizone.cluster.catalog.recoveries import AHEAD
 from trizone.cluster.catalog.topology import UpdateRefused
-from trizone.cluster.features import SUPPORTED_LEVEL, check_level
+from trizone.cluster.features import SUPPORTED_LEVEL, Feature, check_level
 from trizone.cluster.ids import random_id
 from trizone.cluster.wire import admin_pb2, members_pb2, replication_pb2
 from trizone.replication.heartbeats import beat_interval
@@ -226,6 +226,7 @@ class Gathering:
             due, now = now + interval, member.clock.boottime()
             self._lateness.timer_fired(now - due, now)
             if check == 0 and member.core is not None:
+                self._keep_partners(member.core, now)
                 if member.core.role == "leader":
                     member.beat()
                     self._look_after(member.core, now)
@@ -236,6 +237,14 @@ class Gathering:
             for beats in list(member.contact.follows.values()):
                 if beats.overdue(now - self._lateness.stalled(now)) and member.core is not None:
                     member.perform(member.core.elections.start_election(now))
+
+    def _keep_partners(self, core: Replica, now: float) -> None:
+        """Review who is out, and stop waiting for a member if other replicas answer at all addresses."""
+        member, attester = self._member, self._member.attester
+        attester.is_ticking = bool(member.peers) and self._machine.catalog.topology.required_level >= Feature.PARTNERS
+        attester.review(core, now)
+        if attester.awaited(now) and not member.awaited_addresses:
+            attester.go_on_without_awaited()
 
     def _look_after(self, core: Replica, now: float) -> None:
         """The leader's checks at each heartbeat."""
@@ -305,7 +314,7 @@ class Gathering:
         addressed = frame.group and frame.group == group and frame.to_replica == own
         roll_call = member.attester.roll_call
         # Flush counts (the field `stamp`) for another replica at this address say nothing about this one.
-        is_trusted = frame.to_replica in (0, own) and roll_call.hear(frame.from_replica, frame.stamp)
+        is_trusted = frame.to_replica in (0, own) and member.attester.hear(frame.from_replica, frame.stamp)
         is_trusted = is_trusted and frame.supported_level >= required  # and the sender's version is new enough
         if addressed and is_trusted and member.core is not None and member.attester.admits(member.core):
             await self._answer(frame, member.core, content)
@@ -350,6 +359,7 @@ class Gathering:
                 sequence=received.reply.sequence, unfollowed=received.reply.unfollowed, lease=received.reply.lease
             )
         )
+        member.attester.adopt(core, sender, frame.out)
         for _, epoch, position in received.commits:
             member.perform(core.commit_heard(position, epoch))
         for _, epoch in received.withdrawn:  # the sender no longer leads in that epoch

@@ -155,8 +155,8 @@ class Peer:
         """The reply, or None if there is none from the intended replica."""
         # Each `stamp` carries counts of flushes, by which members detect a disk that has lost writes (attester.py).
         # `hear` rejects the reply if either side's has.
-        roll_call = self._host.attester.roll_call
-        frame.stamp = roll_call.flush_counts(frame.to_replica)
+        attester = self._host.attester
+        frame.stamp = attester.roll_call.flush_counts(frame.to_replica)
         try:
             answer = await self._host.transport.call(self.address, METHOD, frame.SerializeToString(), timeout)
             reply = members_pb2.Reply.FromString(answer)
@@ -165,7 +165,7 @@ class Peer:
         if not reply.replica:
             return None  # of another cluster
         check_level(reply.required_level)  # raises if this process is too old for the cluster
-        if not roll_call.hear(reply.replica, reply.stamp):
+        if not attester.hear(reply.replica, reply.stamp):
             return None
         self.replica, self.group, self.epoch = reply.replica, reply.group, reply.epoch
         self.membership, self.supported_level = reply.membership, reply.supported_level

@@ -40,8 +40,7 @@ def problem_of(hosted: HostedReplica) -> ReplicaProblem | None:
         ReplicaProblem.HALTED: hosted.is_halted,
         ReplicaProblem.STRANDED: state is HealthState.STRANDED,
         ReplicaProblem.REPAIRING: state is HealthState.REPAIRING,
-        # After a restart its vote counts only in a unanimous election (`doubt`), and it knows no leader.
-        ReplicaProblem.WAITING: replica.doubt.seconds and not replica.leader,
+        ReplicaProblem.WAITING: hosted.awaited_nodes or (replica.needed_voters and not replica.leader),
         # It is campaigning, other than for a planned (`ordered`) change of leader.
         ReplicaProblem.LEADERLESS: replica.ballot is not None and not replica.ballot.ordered,
         ReplicaProblem.EMPTY: hosted.needs_snapshot,
@@ -86,6 +85,7 @@ def replica_report(hosted: HostedReplica, filled: Iterable[int], sent: Mapping[b
         split=_split_report(hosted),
         trouble=problem,
         trouble_detail=_detail(hosted, problem),
+        awaited_nodes=hosted.awaited_nodes,
         errors=[
             node_pb2.ReplicaError(**each._asdict(), halts=each is hosted.errors.halt)
             for each in hosted.errors.incidents

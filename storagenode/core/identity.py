@@ -184,8 +184,7 @@ def accept_loss(disk: Disk, directory: str, cluster_id: str) -> None:
     )
     _write(disk, directory, lifted, _marks_in(content))
     with closing(FlushCounts(disk, directory)) as counts:
-        counts.mark(owner=0, flushes=0)  # clears the saved count, which would prove the loss again
-        counts.save(counts.heard)
+        counts.forget_evidence()
 
 
 def unknown_mark(identity: Identity) -> str:

@@ -11,6 +11,7 @@ from trizone.storagenode.replicas.links import CONTROL_METHOD
 from trizone.storagenode.replicas.links import METHOD as PEER_METHOD
 from trizone.storagenode.replicas.membership_driver import MembershipDriver
 from trizone.storagenode.replicas.node_parts import NodeParts
+from trizone.storagenode.replicas.partners import NodePartners
 from trizone.storagenode.replicas.roll_call import run_roll_call
 
 
@@ -31,4 +32,6 @@ class Replication:
         self.loops.append(partial(bound_caches, parts.replicas, lambda: flusher.flushed_bytes))
         self.loops += [elections.run_beats, elections.run_early_beats, elections.run_deadlines]
         self.loops.append(partial(run_roll_call, parts, parts.attester))
+        if not parts.settings.ephemeral:
+            self.loops.append(NodePartners(parts).run)
         self.streams = {PEER_METHOD: peers.serve, CONTROL_METHOD: peers.serve}

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from random import Random
 
-from trizone.cluster.flush_counts import Attester, FlushCounts
+from trizone.cluster.flush_counts import FlushCounts
 from trizone.cluster.net.transport import Transport
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.migration.snapshot_folder import SnapshotFolder
@@ -36,7 +36,6 @@ class NodeParts(ReplicaContext):
     old_snapshots: SnapshotFolder
     reader: EntryReader
     counts: FlushCounts
-    attester: Attester
     damaged_segments: DamagedSegments
     cold_commits: ColdCommits
     replicas: ReplicaDirectory

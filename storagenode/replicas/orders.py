@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from trizone.cluster.catalog.topology import Partition, PartitionState, ReplicaPlace, Topology
 from trizone.replication.effects import FIRST_EPOCH, HardState
+from trizone.replication.election import Doubt
 from trizone.replication.log import LogSummary
 from trizone.replication.membership import Member, Membership
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -25,8 +26,10 @@ class InitialState:
     log: LogSummary
     is_new: bool
     log_only: bool = False
-    doubt_seconds: float = 0.0
-    """How long its vote counts only in a unanimous election, because its log may lack the last flushes."""
+    doubt: Doubt | None = None
+    """Set after a restart, because its log may then lack the last flushes."""
+    out: frozenset[int] = frozenset()
+    """The voters that were out when the node last ran."""
 
 
 def should_drop(hosted: HostedReplica, partition: Partition, place: ReplicaPlace | None) -> bool:

@@ -104,18 +104,17 @@ class Replicas:
 
     # --- from disk ---
 
-    def recover(self, found: RecoveredReplica, topology: Topology, doubt_seconds: float) -> None:
-        """Host a replica that was found in the log. Blocks.
-
-        For `doubt_seconds`, its vote counts only in a unanimous election, since the disk may have lost writes.
-        """
+    def recover(self, found: RecoveredReplica, topology: Topology) -> None:
+        """Host a replica that was found in the log, in doubt about whether the disk has lost writes. Blocks."""
         summary = log_summary(found)
         membership = founding_membership(found)
         place = topology.partition(found.partition)
         log_only = any(each.is_log_only(found.replica) for each in [membership, *dict(summary.memberships).values()])
         log_only = log_only or is_log_only(place, found.replica)
+        attester = self._parts.attester
+        doubt, out = attester.roll_call.new_doubt(), attester.out.get(found.partition, frozenset())
         origin = InitialState(
-            membership, found.hard_state, summary, is_new=False, log_only=log_only, doubt_seconds=doubt_seconds
+            membership, found.hard_state, summary, is_new=False, log_only=log_only, doubt=doubt, out=out
         )
         if log_only:
             self._add(found.partition, found.replica, place, origin, memory_store())
@@ -458,7 +457,8 @@ class Replicas:
             restarted_at=NEVER if origin.is_new else now,
             contact=NodeContact(partition_id, nodes, self._peers.leads, self._peers.follows, self._peers.meet),
             log_only=origin.log_only,
-            doubt_seconds=origin.doubt_seconds,
+            doubt=origin.doubt,
+            out=origin.out,
         )
         for member in replica.membership.members:
             nodes.setdefault(member.replica, member.node)

@@ -5,10 +5,11 @@ counts the flushes of its log, and the other nodes and auto-admin's members, its
 node stops if one of them knows a higher count than its own. `trizone/replication/roll_call.py` has the rules.
 
 After a restart, a replica neither votes nor acknowledges until it is *admitted* (`Peers.admits`): the nodes of its
-other voters have answered, or `roll_call_seconds` have passed. It is also in *doubt*, which means that its vote counts
-only in a unanimous election. So the node ends the doubt when it stops waiting for a voter.
+other voters have answered, or a short wait has passed. It is also in *doubt*, so its vote counts only beside that of
+its last partner in commits (`partners.py`).
 
-`peers.py` exchanges the counts with other nodes. This module asks auto-admin, and ends the wait.
+`peers.py` exchanges the counts with other nodes. This module asks auto-admin, ends the short wait, and ends the wait
+for a partner that will never return.
 """
 
 import asyncio
@@ -26,7 +27,7 @@ from trizone.storagenode.core.identity import IdentityError
 from trizone.storagenode.core.log_errors import LogForgotten
 from trizone.storagenode.replicas.node_parts import NodeParts
 
-EXCUSE_SECONDS: Final = 4.0
+WATCH_SECONDS: Final = 2.0
 """How often a waiting node looks for peers that will never answer."""
 PAUSE_SECONDS_FIRST = 0.2
 PAUSE_SECONDS_MAX = 30.0
@@ -55,41 +56,46 @@ async def run_roll_call(parts: NodeParts, attester: Attester) -> None:
 
 
 async def _end_wait(parts: NodeParts, attester: Attester) -> None:
-    """Wait for `roll_call_seconds`, and then admit the replicas whose peers have still not answered."""
-    loop = asyncio.get_running_loop()
-    deadline = loop.time() + parts.settings.roll_call_seconds
-    while loop.time() + EXCUSE_SECONDS < deadline:
-        await asyncio.sleep(EXCUSE_SECONDS)
-        await _excuse_lost_disks(parts, attester)
-    await asyncio.sleep(deadline - loop.time())
+    """End the short wait. Then watch the replicas that are in doubt, until a leader has confirmed each one's log."""
+    await asyncio.sleep(attester.roll_call.wait_s)
     unanswered = [hosted for hosted in parts.replicas if not parts.peers.admits(hosted)]
     attester.roll_call.is_waiting = False
     for hosted in unanswered:
+        hosted.replica.doubt.wait_s = 0.0  # or an election would wait for the same peer again
+    logged: set[int] = set()
+    in_doubt = list(parts.replicas)
+    while in_doubt := [hosted for hosted in in_doubt if hosted.replica.doubt.holds and not hosted.dropped]:
+        for hosted in in_doubt:
+            hosted.touch()  # its report may have changed
+        awaited = {node for hosted in in_doubt for node in hosted.awaited_nodes}
+        for node in awaited - logged:
+            name = place.name if (place := parts.topology().nodes.get(node)) else node
+            _log.warning("replicas wait for %s, which may alone have acknowledged writes", name)
+        logged = awaited
+        if awaited:
+            go_on_without(parts, awaited & await _lost_nodes(parts))
+        await asyncio.sleep(WATCH_SECONDS)
+
+
+def go_on_without(parts: NodeParts, nodes: set[int]) -> list[int]:
+    """Give up the writes that only these nodes may have. Return the partitions that have waited for no others."""
+    released = [hosted for hosted in parts.replicas if hosted.awaited_nodes and nodes.issuperset(hosted.awaited_nodes)]
+    for hosted in released:
         hosted.replica.doubt.end()
         hosted.touch()
-    if unanswered:
-        _log.warning("%d replicas go on without an answer from all of their peers", len(unanswered))
+    if released:
+        _log.warning("%d replicas go on without the node for which they have waited", len(released))
+    return [hosted.partition_id for hosted in released]
 
 
-async def _excuse_lost_disks(parts: NodeParts, attester: Attester) -> None:
-    """Stop waiting for the nodes that will never answer: removed ones, and those whose name a live node has taken."""
+async def _lost_nodes(parts: NodeParts) -> set[int]:
+    """Return the nodes that will never answer: removed ones, and those whose name a live node has taken."""
     lost = set(parts.topology().former_nodes)
-    if not all(map(parts.peers.admits, parts.replicas)):
-        for address in parts.settings.auto_admins:
-            with suppress(TransportError):
-                reply = await _call(parts, address, is_waiting=True)
-                lost.update(reply.replaced)
-    if not lost:
-        return
-    attester.roll_call.answered |= lost
-    for hosted in parts.replicas:
-        replica = hosted.replica
-        if not replica.doubt.seconds:  # it is not in doubt
-            continue
-        voter_nodes = set(map(hosted.node_of, replica.voters))
-        if lost & voter_nodes and parts.peers.admits(hosted):
-            replica.doubt.end()
-            hosted.touch()
+    for address in parts.settings.auto_admins:
+        with suppress(TransportError):
+            reply = await _call(parts, address, is_waiting=True)
+            lost.update(reply.replaced)
+    return lost
 
 
 async def _ask_auto_admin(parts: NodeParts, attester: Attester, address: str) -> None:

@@ -4,8 +4,9 @@ Storage nodes and auto-admin's members compare these counts in the *roll call* (
 detect a log that has lost flushed data. Each is an *attester* for the others: it remembers their counts. A *run* is the
 life of a process from one start to its end.
 
-The file is a list of 32-byte records: id u64, run u64, count u64, 4 zero bytes, CRC-32. The first is the process's own,
-and has 1 in place of the run (releases up to 0.5.0: 0).
+The file is a list of 32-byte records: id u64, run u64, count u64, kind u32, CRC-32. The first is the process's own,
+and has 1 in place of the run (releases up to 0.5.0: 0). The kind is 0 for flushes, and 1 for *ticks*, which count
+seconds; the own ticks have the id 0.
 Records are overwritten in place. None crosses a sector, and a damaged one is ignored.
 
 The own count is written after each flush of the log and before its acknowledgements, but synced only once a second. It
@@ -15,10 +16,12 @@ can therefore lag after a power cut, and is never ahead. A log that ends before 
 import asyncio
 import struct
 import threading
+from collections.abc import Callable
 from contextlib import nullcontext, suppress
 from functools import partial
 from typing import Final
 
+from trizone.cluster.partner_file import OutVoters, PartnerFile
 from trizone.cluster.runtime.disk import Disk, File
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.files import read_file
@@ -33,20 +36,24 @@ CONTRADICTED: Final = FORGOTTEN - 1
 """Stored in the same way if it is the peers that have lost entries which this process has committed."""
 
 _OWN: Final = 1
-_FIELDS: Final = struct.Struct("<QQQ4x")
+_TICKS: Final = 1
+_FIELDS: Final = struct.Struct("<QQQI")
+_TICKS_FORGIVEN: Final = 1 << 32
 _RECORD_BYTES: Final = _FIELDS.size + 4
 
 
 class FlushCounts:
     """The file of flush counts. Without a disk, they stay in memory.
 
-    `owner` is the id of the node or member that wrote it, and `heard` has the saved counts of its peers, by id. All
-    calls block. `mark` may run during another thread's `save`.
+    `owner` is the id of the node or member that wrote it, and `heard` has the saved counts of its peers, by id.
+    `ticks` has their ticks, and its own under 0. All calls block. `mark` may run during another thread's `save`.
     """
 
     def __init__(self, disk: Disk | None = None, folder: str = "") -> None:
         """Read the file. Raises OSError."""
         self.heard: dict[int, Heard] = {}
+        self.ticks: dict[int, int] = {}
+        self.partners = PartnerFile(disk, folder)
         self.owner = 0
         self._flushes = 0
         self._is_of_older_release = False
@@ -59,10 +66,12 @@ class FlushCounts:
             return
         content = read_file(disk, f"{folder}/{FILE_NAME}") or b""
         for offset in range(0, len(content) - _RECORD_BYTES + 1, _RECORD_BYTES):
-            id_, run, flushes = _FIELDS.unpack_from(content, offset)
-            if not content.startswith(_record(id_, run, flushes), offset):  # it fails its checksum
+            id_, run, flushes, kind = _FIELDS.unpack_from(content, offset)
+            if not content.startswith(_record(id_, run, flushes, kind), offset):  # it fails its checksum
                 continue
-            if offset:  # every record after the first is a peer's
+            if kind == _TICKS:
+                self.ticks.setdefault(id_, flushes)
+            elif offset:  # every record after the first is a peer's
                 self.heard.setdefault(id_, (run, flushes))
             else:
                 self.owner = id_
@@ -99,18 +108,27 @@ class FlushCounts:
                 self._flushes = flushes
                 self._write(_record(owner, _OWN, flushes))
 
-    def save(self, heard: dict[int, Heard]) -> None:
-        """Make the own count and the peers' counts in `heard` durable. Raises OSError."""
-        others = b"".join(_record(id_, *each) for id_, each in heard.items())
+    def save(self, heard: dict[int, Heard], ticks: dict[int, int]) -> None:
+        """Make the own count, the peers' counts in `heard`, and all ticks durable. Raises OSError."""
+        # The own ticks come second, so that they never move to another sector.
+        records = [_record(id_, 0, count, _TICKS) for id_, count in sorted(ticks.items())]
+        records[1:1] = (_record(id_, *each) for id_, each in heard.items())
         with self._writing:
-            self._write(_record(self.owner, _OWN, self._flushes) + others)
+            self._write(_record(self.owner, _OWN, self._flushes) + b"".join(records))
         file = self._file
         if file is not None and self._disk is not None:
             file.sync()
             if not self._is_listed:
                 self._disk.sync_directory(self._folder)
                 self._is_listed = True
-        self.heard = heard
+        self.heard, self.ticks = heard, ticks
+
+    def forget_evidence(self) -> None:
+        """Let the process start and vote whatever it has lost, once its peers accept its next run. Raises OSError."""
+        self.mark(owner=0, flushes=0)
+        if self.ticks:
+            self.partners.save({})
+        self.save(self.heard, self.ticks and self.ticks | {0: self.ticks.get(0, 0) + _TICKS_FORGIVEN})
 
     def probe(self) -> None:
         """Write the own count again and sync it, to measure the disk. The log's next flush will report any error."""
@@ -136,11 +154,29 @@ class Attester:
     """Owns a process's `RollCall`, and saves its counts in the file. `executor` has one thread.
 
     The `RollCall` has the current counts in memory: the own in `flushes`, and each peer's (run, count) in `heard`. It
-    calls `_lost` when a peer proves that this process has lost data.
+    calls `_lost` when a peer proves that this process has lost data. `with_room` runs a write that needs disk space.
     """
 
-    def __init__(self, owner: int, run: int, flushes: int, counts: FlushCounts, executor: BlockingExecutor) -> None:
+    def __init__(
+        self,
+        owner: int,
+        run: int,
+        flushes: int,
+        counts: FlushCounts,
+        executor: BlockingExecutor,
+        with_room: Callable[[Callable[[], None]], None] = lambda write: write(),
+    ) -> None:
         self.roll_call = RollCall(run, flushes, dict(counts.heard), self._lost)
+        self.roll_call.heard_ticks = dict(counts.ticks)
+        self.roll_call.ticks = self.roll_call.heard_ticks.pop(0, 0)
+        self.out: OutVoters = dict(counts.partners.saved or {})
+        """The voters that are out. Changes are saved within a second."""
+        self.has_lost_partners = counts.partners.saved is None and self.roll_call.ticks > 0
+        """Whether the start has found no record of who is out, although one precedes the first tick."""
+        self.is_ticking = False
+        """Whether to count ticks and store who is out. The host sets it once the cluster's feature level allows."""
+        self._with_room = with_room
+        self._saving = asyncio.Lock()
         self.has_heard_votes = False
         """Whether the next flush must save the counts, because it may rest on a vote that its sender could forget."""
         self.mark = partial(counts.mark, owner)
@@ -152,16 +188,44 @@ class Attester:
         self._evidence = ""
         self._proved = asyncio.Event()
 
-    async def save(self) -> bool:
-        """Save the counts, if any has changed. Returns False after an error; the next call tries again."""
-        flushes = self.roll_call.flushes
-        heard = self.roll_call.heard
-        if flushes != self._saved_flushes or heard != self._counts.heard:
+    def hear(self, peer: int, counts: bytes) -> bool:
+        """Process a peer's flush counts and ticks, and return whether its message may be used."""
+        if is_accepted := self.roll_call.hear(peer, counts):
+            self.roll_call.hear_ticks(peer, counts)
+        return is_accepted
+
+    def record_out(self, partition: int, out: frozenset[int]) -> bool:
+        """Have the next `save` store who is out in this partition, and return whether that is a change."""
+        before = self.out.pop(partition, frozenset())
+        if out:
+            self.out[partition] = out
+        return out != before
+
+    async def save(self, *, ticks_by: int = 0) -> bool:
+        """Save who is out and the counts, if changed. Returns False after an error; the next call tries again."""
+        async with self._saving:
+            roll_call, counts = self.roll_call, self._counts
+            flushes, own_ticks = roll_call.flushes, roll_call.ticks + ticks_by
+            if not await self._save_out():  # ticks that hide an old copy must not outlive its distrust
+                own_ticks = counts.ticks.get(0, 0)
+            ticks = {0: own_ticks, **roll_call.heard_ticks} if own_ticks or roll_call.heard_ticks else {}
+            if flushes != self._saved_flushes or roll_call.heard != counts.heard or ticks != counts.ticks:
+                try:
+                    await self._executor.run(partial(counts.save, dict(roll_call.heard), ticks))
+                except OSError:
+                    return False
+                self._saved_flushes = flushes
+                roll_call.ticks = max(roll_call.ticks, own_ticks)
+            return True
+
+    async def _save_out(self) -> bool:
+        """Store who is out, unless that is done or not allowed yet. Returns False after an error."""
+        file = self._counts.partners
+        if self.out != file.saved and (self.is_ticking or self.roll_call.ticks):
             try:
-                await self._executor.run(partial(self._counts.save, dict(heard)))
+                await self._executor.run(partial(self._with_room, partial(file.save, dict(self.out))))
             except OSError:
                 return False
-            self._saved_flushes = flushes
         return True
 
     async def save_votes(self) -> None:
@@ -171,10 +235,10 @@ class Attester:
             self.has_heard_votes = True
 
     async def run_saving(self) -> None:
-        """Save the counts until cancelled."""
+        """Tick and save until cancelled."""
         while True:
             await asyncio.sleep(SAVE_SECONDS)
-            await self.save()
+            await self.save(ticks_by=int(self.is_ticking and bool(self.roll_call.answered)))
 
     async def loss(self) -> str:
         """Wait until a loss is proved, record that for later starts, and return the evidence."""
@@ -193,6 +257,6 @@ class Attester:
         self._proved.set()
 
 
-def _record(id_: int, run: int, flushes: int) -> bytes:
-    fields = _FIELDS.pack(id_, run, flushes)
+def _record(id_: int, run: int, count: int, kind: int = 0) -> bytes:
+    fields = _FIELDS.pack(id_, run, count, kind)
     return fields + crc32(fields).to_bytes(4, "little")

@@ -20,26 +20,30 @@ from trizone.replication.quorum import is_majority, reached_by_majority
 class Doubt:
     """A restarted replica's doubt about its own log: damage to the last flushes can look like a power cut.
 
-    Its vote then counts only if all voters agree, so that a peer with the lost entries can refuse. The doubt ends once
-    it has all that a leader has committed, or `seconds` after its first vote, because that peer may never answer.
+    Its vote then needs that of a voter which has every acknowledged write, and so can refuse. If a voter is out
+    (`partners.py`), that is the other one. If none is, it could be either, so all must agree; but only for `wait_s`
+    after its first vote, because one may never answer. The doubt ends once it has all that a leader has committed.
     """
 
-    seconds: float = 0.0
-    """How long the doubt lasts; 0 if there is none, or it has ended."""
+    holds: bool = False
+    wait_s: float = 0.0
+    """How long all voters must agree if none is out; 0 once that has passed."""
     since: float | None = None
-    """When the replica first voted."""
+    """When the replica first voted with another."""
 
-    def holds(self, now: float) -> bool:
-        """Return whether a vote that is given now is doubtful. The first call starts the timeout."""
+    def needs_all(self, ally: int, out: frozenset[int], now: float) -> bool:
+        """Return whether this replica and the voter `ally` may not elect alone. The first call starts the wait."""
+        if not self.holds or out:
+            return self.holds and ally in out
         if self.since is None:
             self.since = now
-        if now >= self.since + self.seconds:
-            self.end()
-        return bool(self.seconds)
+        if now >= self.since + self.wait_s:
+            self.wait_s = 0.0
+        return bool(self.wait_s)
 
     def end(self) -> None:
         """End the doubt, so that votes count as usual from now on."""
-        self.seconds = 0.0
+        self.holds = False
 
 
 @dataclass(slots=True)

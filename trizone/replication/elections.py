@@ -121,7 +121,7 @@ class Elections:
         if granted:
             self._yield_to(request, now)
         epoch = request.epoch if granted else state.epoch
-        doubtful = granted and state.doubt.holds(now)
+        doubtful = granted and self._needs_all(request.sender, now)
         effects.send_at_once.append(
             VoteReply(state.replica, request.sender, epoch, granted, pre=True, doubtful=doubtful)
         )
@@ -144,7 +144,7 @@ class Elections:
             effects.save = HardState(state.epoch, state.vote)
             state.election_deadline = now + state.election_timeout()
         left = self._lease_left(now) if granted else 0.0
-        doubtful = granted and state.doubt.holds(now)
+        doubtful = granted and self._needs_all(request.sender, now)
         effects.send_after_flush.append(
             VoteReply(state.replica, request.sender, state.epoch, granted, lease_left=left, doubtful=doubtful)
         )
@@ -164,6 +164,8 @@ class Elections:
         if ballot is None or not reply.granted or (reply.pre, reply.epoch) != (ballot.pre, ballot.epoch):
             return
         ballot.grant(reply.sender, serve_from(state.timing, reply.lease_left, now), reply.doubtful)
+        if not self._needs_all(reply.sender, now):
+            ballot.doubtful.discard(state.replica)
         if not ballot.won(state.membership):
             return
         if not ballot.pre:
@@ -188,7 +190,7 @@ class Elections:
         if state.role == "candidate":
             transitions.become_follower(state, 0, now, effects)
         state.ballot = Ballot(state.epoch + 1, pre=True)
-        state.ballot.grant(state.replica, NEVER, state.doubt.holds(now))
+        state.ballot.grant(state.replica, NEVER, state.doubt.holds)
         state.election_deadline = now + state.election_timeout()
         if state.ballot.won(state.membership):
             self.campaign(now, effects, ordered=False)
@@ -206,7 +208,7 @@ class Elections:
         state.vote = state.replica
         effects.save = HardState(state.epoch, state.vote)
         state.ballot = Ballot(state.epoch, ordered=ordered)
-        state.ballot.grant(state.replica, serve_from(state.timing, left, now), state.doubt.holds(now))
+        state.ballot.grant(state.replica, serve_from(state.timing, left, now), state.doubt.holds)
         state.election_deadline = now + state.election_timeout()
         if state.ballot.won(state.membership):
             self._become_leader(state.ballot, now, effects)
@@ -249,6 +251,11 @@ class Elections:
         if is_campaigning:
             state.ballot = None
             state.election_deadline = state.yields_until
+
+    def _needs_all(self, ally: int, now: float) -> bool:
+        """Return whether this replica's vote, beside that of `ally`, counts only in a unanimous election."""
+        state = self._state
+        return state.doubt.needs_all(ally, state.out & state.voters, now)
 
     def _is_disruptive(self, request: VoteRequest, now: float) -> bool:
         """Return whether a non-voter, perhaps unaware of its removal, is campaigning against a live leader."""

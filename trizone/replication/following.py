@@ -62,6 +62,7 @@ def _accept(state: State, message: Append, effects: EffectsBuilder) -> tuple[boo
             # A log replica has no state and needs no snapshot: it skips the trimmed entries, which are committed.
             transitions.reset_log(state, previous, message.previous_epoch, message.membership, effects)
             transitions.commit_to(state, previous)
+            transitions.adopt_commit(state, message.commit)
             return True, previous, 0
         # Tell the leader the last position at which the logs may still agree, so that it can skip whole epochs.
         match = max(state.commit, state.log.last_not_above(previous - 1, message.previous_epoch))

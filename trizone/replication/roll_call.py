@@ -6,18 +6,26 @@ sender has heard from the receiver. (On the wire, their field keeps its released
 a higher count than its own has lost data, and must never vote or acknowledge again. After a start it first waits for
 its peers' counts: the *roll call*. A *run* is the life of a process from one start to its end.
 
+An idle process flushes nothing, so it also stores a count of *ticks*, one a second, which its peers remember too. A
+disk with fewer ticks than they know is an *old copy*. That proves no loss, but it may have missed who was out
+(`partners.py`), so its replicas wait for all their voters.
+
 Invariants:
 - Only synced flushes are counted, so a crash or a power cut never proves a loss.
 - A start does not raise the count, and earlier runs are compared with the count at the start. So a loss stays provable
   until the process has gone on without its attesters, and has then restarted.
 - An attester relies on no message of a run that began behind what it has heard.
+- A process does not tick before a peer has answered, so an old copy stays recognizable while it runs alone.
 - Once it accepts a run, it *retires* the one that it was hearing. So two copies of a disk never both count.
 """
 
 import struct
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from typing import Final
+
+from trizone.replication.election import Doubt
+from trizone.replication.state import State
 
 type Heard = tuple[int, int]
 """A peer's run, and its highest count of flushes."""
@@ -26,8 +34,12 @@ RUN_BITS: Final = 32
 """A run's id is its incarnation (its start's number) and this many random bits: a restored disk repeats the number."""
 _COUNTS: Final = struct.Struct("<QQQQQ")
 """The sender's run, its count at the start and its count now; then what it has `Heard` of the receiver."""
+_WITH_TICKS: Final = struct.Struct("<QQQQQQQ")
+"""The same, and then the sender's ticks and those that it has heard of the receiver. Release 0.7.0 sends none."""
 _NOTHING: Final = (0, 0)
 RETIRED_MAX: Final = 1_000
+WAIT_SECONDS: Final = 4.0
+"""How long a restarted process waits for a voter that is not known to be out, nor to have been its partner."""
 
 
 class RollCall:
@@ -37,10 +49,16 @@ class RollCall:
         self.flushes = flushes
         """This process's count. The host raises it after each flush."""
         self.heard = heard
+        self.ticks = 0
+        """The ticks that the host has stored."""
+        self.heard_ticks: dict[int, int] = {}
+        self.on_old_copy: Callable[[], None] = lambda: None
+        """Called when a peer knows of more ticks. `ticks` then continues from those."""
         self.answered: set[int] = set()
         """The peers that have compared this run with what they knew."""
         self.is_waiting = False
-        """Whether `admits` requires the peers' answers. The host sets it for a while after a start."""
+        """Whether `admits` requires the peers' answers. The host sets it for `wait_s` after a start."""
+        self.wait_s = WAIT_SECONDS
         self.has_forgotten = False
         """Whether an attester has proved that this process lost data."""
         self.is_replaced = False
@@ -53,7 +71,9 @@ class RollCall:
 
     def flush_counts(self, peer: int = 0) -> bytes:
         """Return the encoded flush counts for a message to this peer."""
-        return _COUNTS.pack(self.run, self._at_start, self.flushes, *self.heard.get(peer, _NOTHING))
+        run, flushes = self.heard.get(peer, _NOTHING)
+        ticks = self.heard_ticks.get(peer, 0)
+        return _WITH_TICKS.pack(self.run, self._at_start, self.flushes, run, flushes, self.ticks, ticks)
 
     def hear(self, peer: int, counts: bytes) -> bool:
         """Process a message's flush counts, and return whether the message may be used."""
@@ -74,6 +94,7 @@ class RollCall:
         known_run, known = self.heard.get(peer, _NOTHING)
         if self.has_forgotten or (run != known_run and _began_behind(run, at_start, known_run, known)):
             return False
+        self._compare_ticks(counts)
         if is_new:
             if peer in self._accepted:
                 self._retired.append((peer, self._accepted[peer]))
@@ -83,6 +104,13 @@ class RollCall:
         if own_run == self.run:
             self.answered.add(peer)
         return True
+
+    def hear_ticks(self, peer: int, counts: bytes) -> None:
+        """Remember the ticks in flush counts that `hear` has accepted. Once a second is enough."""
+        if len(counts) >= _WITH_TICKS.size:
+            *_, ticks, _ = _WITH_TICKS.unpack_from(counts)
+            if ticks > self.heard_ticks.get(peer, 0):
+                self.heard_ticks[peer] = ticks
 
     def knows(self, peer: int, run: int) -> bool:
         """Return whether this is the last run that was heard of the peer, perhaps before this process's start."""
@@ -97,10 +125,30 @@ class RollCall:
         if len(counts) >= _COUNTS.size:
             _, _, _, own_run, own_flushes = _COUNTS.unpack_from(counts)
             self._compare(own_run, own_flushes)
+            self._compare_ticks(counts)
 
-    def admits(self, peers: Iterable[int]) -> bool:
-        """Return whether this process may vote and acknowledge in a group with these other voters."""
-        return not self.has_forgotten and (not self.is_waiting or self.answered.issuperset(peers))
+    def new_doubt(self) -> Doubt:
+        """Return the doubt for a replica that the process has found at its start."""
+        return Doubt(holds=self.is_waiting, wait_s=self.wait_s)
+
+    def admits(self, replica: State, process_of: Callable[[int], int] = lambda voter: voter) -> bool:
+        """Return whether a replica of this process may vote and acknowledge. `process_of` gives a voter's peer.
+
+        After a start, the other voters must answer first: all of them without a limit if the disk is an old copy, and
+        otherwise those that are not out, for as long as `is_waiting` is set.
+        """
+        if self.has_forgotten or not (self.is_waiting or replica.doubt.holds):
+            return not self.has_forgotten
+        others = replica.voters - {replica.replica}
+        silent = {voter for voter in others if process_of(voter) not in self.answered}
+        if replica.doubt.holds and others <= replica.out:
+            return not silent
+        return not self.is_waiting or silent <= replica.out
+
+    def _compare_ticks(self, counts: bytes) -> None:
+        if len(counts) >= _WITH_TICKS.size and (known := _WITH_TICKS.unpack_from(counts)[-1]) > self.ticks:
+            self.ticks = known
+            self.on_old_copy()
 
     def _compare(self, run: int, flushes: int, peer: int = 0) -> None:
         """Report a loss if an attester has heard this `run` and count from this process, and they are ahead of it."""

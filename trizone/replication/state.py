@@ -49,7 +49,8 @@ class State:
         contact: Contact | None = None,
         memory_bytes: int = MEMORY_BYTES,
         log_only: bool = False,
-        doubt_seconds: float = 0.0,
+        doubt: Doubt | None = None,
+        out: frozenset[int] = frozenset(),
     ) -> None:
         self.replica = replica
         """This replica's id."""
@@ -95,7 +96,11 @@ class State:
         """On a log replica, the position up to which enough full replicas have the log, as the leader has said."""
         self.lacked: Lacked | None = ALL_LACKED
         """As in the latest `Append`. From its start or its own election until the next one, anything may be lacked."""
-        self.doubt = Doubt(doubt_seconds)
+        self.doubt = doubt or Doubt()
+        self.out = out
+        """The other voters that may lack acknowledged writes (`partners.py`). The shell stores it."""
+        self.reviewed_commits = (0, 0)
+        """On a leader, the commit positions at its last two reviews of `out`."""
         self.is_contradicted = False
         """A leader's log differs in a committed entry, so a majority has lost data. No append is answered any more."""
         self.ballot: Ballot | None = None
@@ -164,6 +169,16 @@ class State:
     def committed_membership(self) -> Membership:
         """The latest membership that is known to be committed."""
         return self.history.at(self.commit)
+
+    @property
+    def needed_voters(self) -> frozenset[int]:
+        """The other voters without which this replica's vote does not count, after a restart (`election.Doubt`)."""
+        if not self.doubt.holds:
+            return frozenset()
+        others = self.voters - {self.replica}
+        if others & self.out:
+            return others - self.out or others
+        return others if self.doubt.wait_s else frozenset()
 
     def membership_at(self, position: int) -> Membership:
         """Return the membership in force after `position`, which must not precede the log's base."""

@@ -117,8 +117,9 @@ def adopt_commit(state: State, position: int) -> None:
     """
     state.known_commit = max(state.known_commit, position)
     commit_to(state, min(state.known_commit, state.matched))
-    if state.doubt.seconds and position <= state.matched and state.log.epoch_at(position) == state.epoch:
-        state.doubt.end()  # before its first commit, a leader does not know how much is committed
+    if state.doubt.holds and position <= state.matched:
+        # Before its first commit, a leader does not know how much is committed.
+        state.doubt.holds = state.log.epoch_at(state.commit) != state.epoch
 
 
 def commit_to(state: State, position: int) -> None:

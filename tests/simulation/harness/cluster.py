@@ -41,6 +41,7 @@ from trizone.cluster.security.credentials import KnownKey
 from trizone.cluster.settings import AutoAdminSettings, RouterSettings, StorageNodeSettings
 from trizone.cluster.timekeeping.agreed_clock import AgreedClock
 from trizone.dynamo.errors import ApiError
+from trizone.replication.roll_call import WAIT_SECONDS
 from trizone.router.service import Router
 from trizone.storagenode.core.identity import IdentityError
 from trizone.storagenode.core.log_errors import LogError, LogFull
@@ -76,6 +77,7 @@ class Member(ABC):
         self.process: Process | None = None
         self.dying = False
         self.lives = 0
+        self.roll_call_s = WAIT_SECONDS
         self._cluster = cluster
         self._random = cluster.random(name)
         self._transport: SimulatedTransport | None = None
@@ -137,7 +139,8 @@ class Member(ABC):
         """After it was."""
 
     def configure(self, **settings: Any) -> None:
-        """Change the settings of later lives."""
+        """Change the settings of later lives. `roll_call_seconds` stands for the short wait, which users cannot set."""
+        self.roll_call_s = settings.pop("roll_call_seconds", self.roll_call_s)
         self._settings = replace(self._settings, **settings)
 
     def seeded(self) -> SeededRandom:
@@ -181,8 +184,8 @@ class NodeMember(Member):
             data="data",
             listen=f"{name}:{NODE_PORT}",
             auto_admins=cluster.auto_admin_addresses,
-            **{**sizes, **cluster.shape.settings},
         )
+        self.configure(**{**sizes, **cluster.shape.settings})
 
     def _begin(self, process: Process, transport: SimulatedTransport) -> None:
         self.watch_disks()
@@ -203,6 +206,7 @@ class NodeMember(Member):
             lazy_partitions=self._cluster.is_lazy,
             cpu_seconds=lambda: process.cpu_s,
             on_error=partial(_fail_run, process),
+            roll_call_s=self.roll_call_s,
         )
         self.node = StorageNode(self._settings, seams)
         process.start(self._live(self.node))
@@ -403,6 +407,7 @@ class AutoAdminMember(Member):
             ring,
             lazy_partitions=self._cluster.is_lazy,
         )
+        self.service._member.new_attester = partial(self.service._member.new_attester, wait_s=self.roll_call_s)
         process.start(self.service.start(self.further_handlers))
 
     def lose_disk(self) -> None:

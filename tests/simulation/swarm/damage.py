@@ -4,8 +4,6 @@ import struct
 from contextlib import suppress
 from typing import Final
 
-from msgspec.structs import replace
-
 from tests.simulation.faults.disks import unlucky_node
 from tests.simulation.faults.lasting import machines_in
 from tests.simulation.faults.lost_writes import roll_back
@@ -90,7 +88,7 @@ async def restored_disk(storm: Storm) -> None:
     if not node.down:
         return
     storm.cluster.trace.note(f"{node.name} gets an older copy of its disk")
-    node._settings = replace(node._settings, roll_call_seconds=ROLL_CALL_S)
+    node.configure(roll_call_seconds=ROLL_CALL_S)
     storm.cluster.restored.add(node.name)
     storm.cluster.totals["restored disks"] += 1
     roll_back(node, image)

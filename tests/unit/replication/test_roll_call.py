@@ -10,6 +10,7 @@ from random import Random
 import pytest
 
 from trizone.replication.effects import HardState
+from trizone.replication.election import Doubt
 from trizone.replication.log import LogSummary
 from trizone.replication.membership import Membership
 from trizone.replication.messages import Append, Entry, HandOver, VoteReply, VoteRequest
@@ -42,7 +43,7 @@ def test_a_restart_with_fewer_flushes_or_an_older_incarnation_proves_a_loss(inca
     exchange(started(5, 10), attester)
     own.flushes = now
     assert exchange(own, attester) is not is_lost
-    assert own.admits([ATTESTER]) is not is_lost
+    assert own.admits(restarted()) is not is_lost
 
 
 def test_a_running_process_detects_that_its_flush_count_went_back():
@@ -68,9 +69,9 @@ def test_only_an_answer_to_this_run_from_every_voter_ends_the_wait():
     own = started(2, 0)
     own.is_waiting = True
     own.hear(ATTESTER, attester.flush_counts(OWN))
-    assert not own.admits([ATTESTER])
+    assert not own.admits(restarted(), lambda _: ATTESTER)
     exchange(own, attester)
-    assert (own.admits([ATTESTER]), own.admits([ATTESTER, 3])) == (True, False)
+    assert (own.admits(restarted(), lambda _: ATTESTER), own.admits(restarted())) == (True, False)
 
 
 @pytest.mark.parametrize("seed", range(20))
@@ -100,7 +101,7 @@ def restarted(doubt_seconds=4.0):
         log=LogSummary(2, ((1, 1),)),
         applied=2,
         now=0.0,
-        doubt_seconds=doubt_seconds,
+        doubt=Doubt(holds=bool(doubt_seconds), wait_s=doubt_seconds),
     )
 
 

@@ -16,7 +16,7 @@ from trizone.cluster.wire import common_pb2 as trizone_dot_cluster_dot_wire_dot_
 from trizone.cluster.wire import replication_pb2 as trizone_dot_cluster_dot_wire_dot_replication__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\"trizone/cluster/wire/members.proto\x12\x0ftrizone.members\x1a!trizone/cluster/wire/common.proto\x1a&trizone/cluster/wire/replication.proto\"\x81\x03\n\x05\x46rame\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\r\n\x05group\x18\x02 \x01(\t\x12\x14\n\x0c\x66rom_replica\x18\x03 \x01(\x04\x12\x12\n\nto_replica\x18\x04 \x01(\x04\x12)\n\x06\x61ppend\x18\x05 \x01(\x0b\x32\x17.trizone.members.AppendH\x00\x12\x38\n\x0cvote_request\x18\x06 \x01(\x0b\x32 .trizone.replication.VoteRequestH\x00\x12\x32\n\thand_over\x18\x07 \x01(\x0b\x32\x1d.trizone.replication.HandOverH\x00\x12)\n\x04\x62\x65\x61t\x18\x08 \x01(\x0b\x32\x19.trizone.replication.BeatH\x00\x12\x34\n\x08snapshot\x18\t \x01(\x0b\x32 .trizone.members.SnapshotRequestH\x00\x12\x17\n\x0fsupported_level\x18\n \x01(\r\x12\r\n\x05stamp\x18\x0b \x01(\x0c\x42\t\n\x07\x63ontent\"\x82\x03\n\x05Reply\x12\r\n\x05group\x18\x01 \x01(\t\x12\x0f\n\x07replica\x18\x02 \x01(\x04\x12\r\n\x05\x65poch\x18\x03 \x01(\x04\x12\x12\n\nmembership\x18\x04 \x01(\x0c\x12\x31\n\x08\x61ppended\x18\x05 \x01(\x0b\x32\x1d.trizone.replication.AppendedH\x00\x12.\n\x04vote\x18\x06 \x01(\x0b\x32\x1e.trizone.replication.VoteReplyH\x00\x12.\n\x04\x62\x65\x61t\x18\x07 \x01(\x0b\x32\x1e.trizone.replication.BeatReplyH\x00\x12-\n\x08snapshot\x18\x08 \x01(\x0b\x32\x19.trizone.members.SnapshotH\x00\x12\x17\n\x0fsupported_level\x18\t \x01(\r\x12\x16\n\x0erequired_level\x18\n \x01(\r\x12\r\n\x05stamp\x18\x0b \x01(\x0c\x12\x12\n\nlast_epoch\x18\x0c \x01(\x04\x12\x15\n\rlast_position\x18\r \x01(\x04\x42\t\n\x07\x63ontent\"G\n\x05\x45ntry\x12\r\n\x05\x65poch\x18\x01 \x01(\x04\x12\x10\n\x08position\x18\x02 \x01(\x04\x12\x0f\n\x07payload\x18\x03 \x01(\x0c\x12\x0c\n\x04kind\x18\x04 \x01(\r\"\xa7\x01\n\x06\x41ppend\x12\r\n\x05\x65poch\x18\x01 \x01(\x04\x12\x19\n\x11previous_position\x18\x02 \x01(\x04\x12\x16\n\x0eprevious_epoch\x18\x03 \x01(\x04\x12\'\n\x07\x65ntries\x18\x04 \x03(\x0b\x32\x16.trizone.members.Entry\x12\x0e\n\x06\x63ommit\x18\x05 \x01(\x04\x12\x0e\n\x06lowest\x18\x06 \x01(\x08\x12\x12\n\nmembership\x18\x07 \x01(\x0c\"#\n\x0fSnapshotRequest\x12\x10\n\x08position\x18\x01 \x01(\x04\"i\n\x08Snapshot\x12\x10\n\x08position\x18\x01 \x01(\x04\x12\r\n\x05\x65poch\x18\x02 \x01(\x04\x12\x12\n\nmembership\x18\x03 \x01(\x0c\x12(\n\x07\x63\x61talog\x18\x04 \x01(\x0b\x32\x17.trizone.members.Change\"I\n\x06\x43hange\x12-\n\x06update\x18\x01 \x01(\x0b\x32\x1d.trizone.common.CatalogUpdate\x12\x10\n\x08\x63ounters\x18\x02 \x01(\x0c\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\"trizone/cluster/wire/members.proto\x12\x0ftrizone.members\x1a!trizone/cluster/wire/common.proto\x1a&trizone/cluster/wire/replication.proto\"\x8e\x03\n\x05\x46rame\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\r\n\x05group\x18\x02 \x01(\t\x12\x14\n\x0c\x66rom_replica\x18\x03 \x01(\x04\x12\x12\n\nto_replica\x18\x04 \x01(\x04\x12)\n\x06\x61ppend\x18\x05 \x01(\x0b\x32\x17.trizone.members.AppendH\x00\x12\x38\n\x0cvote_request\x18\x06 \x01(\x0b\x32 .trizone.replication.VoteRequestH\x00\x12\x32\n\thand_over\x18\x07 \x01(\x0b\x32\x1d.trizone.replication.HandOverH\x00\x12)\n\x04\x62\x65\x61t\x18\x08 \x01(\x0b\x32\x19.trizone.replication.BeatH\x00\x12\x34\n\x08snapshot\x18\t \x01(\x0b\x32 .trizone.members.SnapshotRequestH\x00\x12\x17\n\x0fsupported_level\x18\n \x01(\r\x12\r\n\x05stamp\x18\x0b \x01(\x0c\x12\x0b\n\x03out\x18< \x03(\x04\x42\t\n\x07\x63ontent\"\x82\x03\n\x05Reply\x12\r\n\x05group\x18\x01 \x01(\t\x12\x0f\n\x07replica\x18\x02 \x01(\x04\x12\r\n\x05\x65poch\x18\x03 \x01(\x04\x12\x12\n\nmembership\x18\x04 \x01(\x0c\x12\x31\n\x08\x61ppended\x18\x05 \x01(\x0b\x32\x1d.trizone.replication.AppendedH\x00\x12.\n\x04vote\x18\x06 \x01(\x0b\x32\x1e.trizone.replication.VoteReplyH\x00\x12.\n\x04\x62\x65\x61t\x18\x07 \x01(\x0b\x32\x1e.trizone.replication.BeatReplyH\x00\x12-\n\x08snapshot\x18\x08 \x01(\x0b\x32\x19.trizone.members.SnapshotH\x00\x12\x17\n\x0fsupported_level\x18\t \x01(\r\x12\x16\n\x0erequired_level\x18\n \x01(\r\x12\r\n\x05stamp\x18\x0b \x01(\x0c\x12\x12\n\nlast_epoch\x18\x0c \x01(\x04\x12\x15\n\rlast_position\x18\r \x01(\x04\x42\t\n\x07\x63ontent\"G\n\x05\x45ntry\x12\r\n\x05\x65poch\x18\x01 \x01(\x04\x12\x10\n\x08position\x18\x02 \x01(\x04\x12\x0f\n\x07payload\x18\x03 \x01(\x0c\x12\x0c\n\x04kind\x18\x04 \x01(\r\"\xa7\x01\n\x06\x41ppend\x12\r\n\x05\x65poch\x18\x01 \x01(\x04\x12\x19\n\x11previous_position\x18\x02 \x01(\x04\x12\x16\n\x0eprevious_epoch\x18\x03 \x01(\x04\x12\'\n\x07\x65ntries\x18\x04 \x03(\x0b\x32\x16.trizone.members.Entry\x12\x0e\n\x06\x63ommit\x18\x05 \x01(\x04\x12\x0e\n\x06lowest\x18\x06 \x01(\x08\x12\x12\n\nmembership\x18\x07 \x01(\x0c\"#\n\x0fSnapshotRequest\x12\x10\n\x08position\x18\x01 \x01(\x04\"i\n\x08Snapshot\x12\x10\n\x08position\x18\x01 \x01(\x04\x12\r\n\x05\x65poch\x18\x02 \x01(\x04\x12\x12\n\nmembership\x18\x03 \x01(\x0c\x12(\n\x07\x63\x61talog\x18\x04 \x01(\x0b\x32\x17.trizone.members.Change\"I\n\x06\x43hange\x12-\n\x06update\x18\x01 \x01(\x0b\x32\x1d.trizone.common.CatalogUpdate\x12\x10\n\x08\x63ounters\x18\x02 \x01(\x0c\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -24,17 +24,17 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'trizone.cluster.wire.member
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_FRAME']._serialized_start=131
-  _globals['_FRAME']._serialized_end=516
-  _globals['_REPLY']._serialized_start=519
-  _globals['_REPLY']._serialized_end=905
-  _globals['_ENTRY']._serialized_start=907
-  _globals['_ENTRY']._serialized_end=978
-  _globals['_APPEND']._serialized_start=981
-  _globals['_APPEND']._serialized_end=1148
-  _globals['_SNAPSHOTREQUEST']._serialized_start=1150
-  _globals['_SNAPSHOTREQUEST']._serialized_end=1185
-  _globals['_SNAPSHOT']._serialized_start=1187
-  _globals['_SNAPSHOT']._serialized_end=1292
-  _globals['_CHANGE']._serialized_start=1294
-  _globals['_CHANGE']._serialized_end=1367
+  _globals['_FRAME']._serialized_end=529
+  _globals['_REPLY']._serialized_start=532
+  _globals['_REPLY']._serialized_end=918
+  _globals['_ENTRY']._serialized_start=920
+  _globals['_ENTRY']._serialized_end=991
+  _globals['_APPEND']._serialized_start=994
+  _globals['_APPEND']._serialized_end=1161
+  _globals['_SNAPSHOTREQUEST']._serialized_start=1163
+  _globals['_SNAPSHOTREQUEST']._serialized_end=1198
+  _globals['_SNAPSHOT']._serialized_start=1200
+  _globals['_SNAPSHOT']._serialized_end=1305
+  _globals['_CHANGE']._serialized_start=1307
+  _globals['_CHANGE']._serialized_end=1380
 # @@protoc_insertion_point(module_scope)

@@ -9,7 +9,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class Frame(_message.Message):
-    __slots__ = ("cluster_id", "group", "from_replica", "to_replica", "append", "vote_request", "hand_over", "beat", "snapshot", "supported_level", "stamp")
+    __slots__ = ("cluster_id", "group", "from_replica", "to_replica", "append", "vote_request", "hand_over", "beat", "snapshot", "supported_level", "stamp", "out")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     FROM_REPLICA_FIELD_NUMBER: _ClassVar[int]
@@ -21,6 +21,7 @@ class Frame(_message.Message):
     SNAPSHOT_FIELD_NUMBER: _ClassVar[int]
     SUPPORTED_LEVEL_FIELD_NUMBER: _ClassVar[int]
     STAMP_FIELD_NUMBER: _ClassVar[int]
+    OUT_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     group: str
     from_replica: int
@@ -32,7 +33,8 @@ class Frame(_message.Message):
     snapshot: SnapshotRequest
     supported_level: int
     stamp: bytes
-    def __init__(self, cluster_id: _Optional[str] = ..., group: _Optional[str] = ..., from_replica: _Optional[int] = ..., to_replica: _Optional[int] = ..., append: _Optional[_Union[Append, _Mapping]] = ..., vote_request: _Optional[_Union[_replication_pb2.VoteRequest, _Mapping]] = ..., hand_over: _Optional[_Union[_replication_pb2.HandOver, _Mapping]] = ..., beat: _Optional[_Union[_replication_pb2.Beat, _Mapping]] = ..., snapshot: _Optional[_Union[SnapshotRequest, _Mapping]] = ..., supported_level: _Optional[int] = ..., stamp: _Optional[bytes] = ...) -> None: ...
+    out: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, cluster_id: _Optional[str] = ..., group: _Optional[str] = ..., from_replica: _Optional[int] = ..., to_replica: _Optional[int] = ..., append: _Optional[_Union[Append, _Mapping]] = ..., vote_request: _Optional[_Union[_replication_pb2.VoteRequest, _Mapping]] = ..., hand_over: _Optional[_Union[_replication_pb2.HandOver, _Mapping]] = ..., beat: _Optional[_Union[_replication_pb2.Beat, _Mapping]] = ..., snapshot: _Optional[_Union[SnapshotRequest, _Mapping]] = ..., supported_level: _Optional[int] = ..., stamp: _Optional[bytes] = ..., out: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class Reply(_message.Message):
     __slots__ = ("group", "replica", "epoch", "membership", "appended", "vote", "beat", "snapshot", "supported_level", "required_level", "stamp", "last_epoch", "last_position")

@@ -234,7 +234,7 @@ class SplitReport(_message.Message):
     def __init__(self, split: _Optional[_Union[_common_pb2.Split, _Mapping]] = ..., done: _Optional[int] = ..., total: _Optional[int] = ..., obstacle: _Optional[str] = ..., impossible: _Optional[bool] = ..., sealed_at: _Optional[int] = ..., members: _Optional[_Iterable[_Union[SplitMember, _Mapping]]] = ..., retirable: _Optional[bool] = ...) -> None: ...
 
 class ReplicaReport(_message.Message):
-    __slots__ = ("partition", "replica", "role", "epoch", "leader_replica", "position", "applied", "items", "size", "serving", "filled_indexes", "jobs", "membership_version", "voters", "old_voters", "learners", "lacks_state", "log_only", "locked", "split", "trouble", "trouble_detail", "last_epoch", "pending_membership", "has_own_state", "prepared", "newer_keys", "errors", "has_no_records")
+    __slots__ = ("partition", "replica", "role", "epoch", "leader_replica", "position", "applied", "items", "size", "serving", "filled_indexes", "jobs", "membership_version", "voters", "old_voters", "learners", "lacks_state", "log_only", "locked", "split", "trouble", "trouble_detail", "last_epoch", "pending_membership", "has_own_state", "prepared", "newer_keys", "awaited_nodes", "errors", "has_no_records")
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     REPLICA_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
@@ -262,6 +262,7 @@ class ReplicaReport(_message.Message):
     HAS_OWN_STATE_FIELD_NUMBER: _ClassVar[int]
     PREPARED_FIELD_NUMBER: _ClassVar[int]
     NEWER_KEYS_FIELD_NUMBER: _ClassVar[int]
+    AWAITED_NODES_FIELD_NUMBER: _ClassVar[int]
     ERRORS_FIELD_NUMBER: _ClassVar[int]
     HAS_NO_RECORDS_FIELD_NUMBER: _ClassVar[int]
     partition: int
@@ -291,9 +292,10 @@ class ReplicaReport(_message.Message):
     has_own_state: bool
     prepared: int
     newer_keys: bytes
+    awaited_nodes: _containers.RepeatedScalarFieldContainer[int]
     errors: _containers.RepeatedCompositeFieldContainer[ReplicaError]
     has_no_records: bool
-    def __init__(self, partition: _Optional[int] = ..., replica: _Optional[int] = ..., role: _Optional[str] = ..., epoch: _Optional[int] = ..., leader_replica: _Optional[int] = ..., position: _Optional[int] = ..., applied: _Optional[int] = ..., items: _Optional[int] = ..., size: _Optional[int] = ..., serving: _Optional[bool] = ..., filled_indexes: _Optional[_Iterable[int]] = ..., jobs: _Optional[_Iterable[_Union[JobProgress, _Mapping]]] = ..., membership_version: _Optional[int] = ..., voters: _Optional[_Iterable[int]] = ..., old_voters: _Optional[_Iterable[int]] = ..., learners: _Optional[_Iterable[int]] = ..., lacks_state: _Optional[bool] = ..., log_only: _Optional[bool] = ..., locked: _Optional[bool] = ..., split: _Optional[_Union[SplitReport, _Mapping]] = ..., trouble: _Optional[str] = ..., trouble_detail: _Optional[str] = ..., last_epoch: _Optional[int] = ..., pending_membership: _Optional[bytes] = ..., has_own_state: _Optional[bool] = ..., prepared: _Optional[int] = ..., newer_keys: _Optional[bytes] = ..., errors: _Optional[_Iterable[_Union[ReplicaError, _Mapping]]] = ..., has_no_records: _Optional[bool] = ...) -> None: ...
+    def __init__(self, partition: _Optional[int] = ..., replica: _Optional[int] = ..., role: _Optional[str] = ..., epoch: _Optional[int] = ..., leader_replica: _Optional[int] = ..., position: _Optional[int] = ..., applied: _Optional[int] = ..., items: _Optional[int] = ..., size: _Optional[int] = ..., serving: _Optional[bool] = ..., filled_indexes: _Optional[_Iterable[int]] = ..., jobs: _Optional[_Iterable[_Union[JobProgress, _Mapping]]] = ..., membership_version: _Optional[int] = ..., voters: _Optional[_Iterable[int]] = ..., old_voters: _Optional[_Iterable[int]] = ..., learners: _Optional[_Iterable[int]] = ..., lacks_state: _Optional[bool] = ..., log_only: _Optional[bool] = ..., locked: _Optional[bool] = ..., split: _Optional[_Union[SplitReport, _Mapping]] = ..., trouble: _Optional[str] = ..., trouble_detail: _Optional[str] = ..., last_epoch: _Optional[int] = ..., pending_membership: _Optional[bytes] = ..., has_own_state: _Optional[bool] = ..., prepared: _Optional[int] = ..., newer_keys: _Optional[bytes] = ..., awaited_nodes: _Optional[_Iterable[int]] = ..., errors: _Optional[_Iterable[_Union[ReplicaError, _Mapping]]] = ..., has_no_records: _Optional[bool] = ...) -> None: ...
 
 class ReplicaError(_message.Message):
     __slots__ = ("work", "position", "type", "halts")

@@ -41,7 +41,7 @@ _log = logging.getLogger(__name__)
 class _LastingDoubt(Doubt):
     """A doubt that the core cannot end: the copy may have acknowledged more than its leader knows to be committed."""
 
-    def holds(self, now: float) -> bool:  # noqa: ARG002
+    def needs_all(self, ally: int, out: frozenset[int], now: float) -> bool:  # noqa: ARG002
         return True
 
 
@@ -68,7 +68,7 @@ class JournalRollCall:
         self._told = dict.fromkeys(self._peers, head.flushes)  # the count in the last message to each peer
         self._barrier = regions_pb2.JournalEntry(id=context.new_id(), region=context.settings.region)
         # The ordinary doubt covers counts that no peer had saved.
-        voter.core.doubt = _LastingDoubt() if head.went_back else Doubt(self._wait_s)
+        voter.core.doubt = _LastingDoubt() if head.went_back else Doubt(holds=True, wait_s=self._wait_s)
 
     @property
     def is_admitted(self) -> bool:
