@@ -65,7 +65,7 @@ MUTANTS.add(
     "votes are never doubtful",
     Case(holder_returns_after=2.0, writes=1),
     "acknowledged items are lost",
-    replaced(Doubt, "holds", lambda *_: False),
+    replaced(Doubt, "needs_all", lambda *_: False),
 )
 
 
@@ -390,7 +390,7 @@ STORY_MUTANTS.add(
     "a member's votes are never doubtful",
     partial(test_a_member_of_auto_admin_with_an_older_state_costs_no_table, False),
     "in check: .*self.made",
-    replaced(Doubt, "holds", lambda *_: False),
+    replaced(Doubt, "needs_all", lambda *_: False),
 )
 STORY_MUTANTS.add(
     "a member does not wait for its attesters",
