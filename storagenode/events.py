@@ -3,7 +3,7 @@
 A `HostedReplica` calls these methods, so that it need not know the higher layers. Common to several of them:
 
 - `_reports.touch` marks a replica for the next report to auto-admin, and `_session.changed` sends that report now.
-- A *beat* is the heartbeat between two nodes. It carries commit positions, and its reply grants the leaders' leases.
+- A *beat* is the heartbeat between two nodes. It carries commit positions, and its reply confirms the leaders.
 - `after_surge` runs work at once, unless many elections are under way; then it waits until they are over.
 - A *lazy* partition exists only in test clusters and has no followers yet, so it needs no early beat or report.
 """
@@ -42,6 +42,7 @@ class NodeEvents:
         upkeep: NodeUpkeep,
     ) -> None:
         self._peers = parts.peers
+        self._confirmations = parts.peers.confirmations
         self._sending = ThriftySending(parts.peers.link, parts.settings.second_follower_delay)
         self._elections = replication.elections
         self._applier = replication.applier
@@ -69,20 +70,23 @@ class NodeEvents:
         self._sending.wake(hosted, peer)
 
     def members_changed(self, hosted: HostedReplica) -> None:
-        """Report to auto-admin, and send new voters a beat now so that they confirm the lease."""
+        """Report to auto-admin, and send new voters a beat now so that they confirm the leader."""
         self._reports.touch(hosted.partition_id)
         self._session.changed()
         if hosted.replica.role == "leader":
             self._elections.beat_soon()
 
     def committed(self, hosted: HostedReplica) -> None:
-        """Put the leader's new commit position into the next beat to each follower's node."""
+        """Put the leader's new commit position into the next beat to each follower's node, and release held answers."""
+        if self._confirmations.waiting:
+            self._confirmations.settle(hosted)
         for member in hosted.replica.membership.members:
             if (beats := self._peers.leads.get(hosted.nodes.get(member.replica, 0))) is not None:
                 beats.commit_moved(hosted.partition_id, hosted.replica.commit)
 
     def role_changed(self, hosted: HostedReplica) -> None:
-        """Report to auto-admin, and send a new leader's first beat now: strong reads need its lease."""
+        """Report to auto-admin, and send a new leader's first beat now: strong reads need its reply."""
+        self._confirmations.settle(hosted)
         self._reports.touch(hosted.partition_id)
         may_wait = hosted.is_lazy or _is_being_founded(hosted)
         if not (hosted.dropped or may_wait):

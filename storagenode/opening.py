@@ -7,6 +7,7 @@ from random import Random
 from trizone.cluster.clients.admin import AdminClient
 from trizone.cluster.flush_counts import Attester, FlushCounts
 from trizone.cluster.identity.checked_transport import CheckedTransport
+from trizone.cluster.lease_clock import lease_clock
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.cluster.settings import StorageNodeSettings
 from trizone.migration.level_floor import is_lifted
@@ -81,8 +82,20 @@ def open_parts(
     flusher = Flusher(log, seams.log_executor, clock, attester=attester)
     reader, damaged_segments = EntryReader(log, seams.executor), DamagedSegments()
     fetcher, cold_commits = EntryFetcher(tasks, reader, damaged_segments), ColdCommits(clock, tasks)
+    clock_name = lease_clock(settings, clock, settings.advertise or settings.listen)
     peers = Peers(
-        clock, transport, tasks, replicas, fetcher, identity, timing, random, attester, cold_commits, seams.cpu
+        clock,
+        transport,
+        tasks,
+        replicas,
+        fetcher,
+        identity,
+        timing,
+        random,
+        attester,
+        cold_commits,
+        seams.cpu,
+        clock_name,
     )
     usage = UsageReporter(identity.node, AdminClient(transport, settings.auto_admins), clock, catalog.current)
     usage.meters.follow(catalog.topology)

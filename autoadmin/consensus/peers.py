@@ -102,6 +102,20 @@ class MemberContact:
         beats = self.leads.get(peer)
         return NEVER if beats is None else beats.confirmed_at(PARTITION, epoch)
 
+    def promised_at(self) -> float:
+        """When an answer last promised a lease, to any leader."""
+        return max((beats.promised_at(PARTITION) for beats in self.follows.values()), default=NEVER)
+
+    def confirmed_ticket(self, peer: int, epoch: int) -> int:
+        """The number of the latest ticket for which the peer has confirmed this epoch."""
+        beats = self.leads.get(peer)
+        return 0 if beats is None else beats.confirmed_ticket(PARTITION, epoch)
+
+    def shares_clock(self, peer: int) -> bool:
+        """Whether the peer runs on this member's clock."""
+        beats = self.leads.get(peer)
+        return beats is None or beats.shares_clock
+
     def changed(self, epoch: int, leader: int, leads: bool, now: float) -> None:
         """Update the outgoing heartbeats and the incoming ones that this member answers."""
         self._led = epoch if leads else None

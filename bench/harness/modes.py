@@ -1,7 +1,8 @@
 """Starts a cluster in one of two modes: with the defaults of `trizone up`, or configured as it is deployed on servers.
 
 A deployed cluster has HTTPS, gRPC with mutual TLS between its services, and spread leaders. Its client signs as a user
-who is no admin, so that each request is checked against a policy.
+who is no admin, so that each request is checked against a policy. Its leaders confirm consistent reads, as they would
+on separate machines.
 """
 
 import argparse
@@ -18,6 +19,7 @@ from bench.harness.server import started_cluster
 from trizone.cluster.security.signing import SigningKey
 
 DEPLOYED = ("--tls", "--auth", "enforce", "--leaders", "spread")
+CONFIRMED = ("--set", "consistent_reads=confirm")
 MANY_PARTITIONS = 100
 ACCESS_KEY = "TRIZBENCHMARKUSER001"
 ACTIONS = (
@@ -41,11 +43,17 @@ def deployed_cluster(arguments: Sequence[str], source: Path | None = None) -> It
         users = Path(folder, "users.toml")
         users.touch(0o600)
         users.write_text(f"[users.bench]\nkeys.{key.access_key} = '{key.secret}'\npolicies.tables = '{policy}'\n")
-        flags = [*DEPLOYED, "--credentials", str(users), "--key-file", str(Path(folder, "key")), *arguments]
+        flags = [*DEPLOYED, "--credentials", str(users), "--key-file", str(Path(folder, "key"))]
+        flags += [*(CONFIRMED if _can_confirm(source) else ()), *arguments]
         with started_cluster(flags, source) as (endpoint, pids, data):
             tls = ssl.create_default_context(cafile=data / "certs/ca.pem")
             with using_access(endpoint, ClientAccess(tls, key)):
                 yield endpoint, pids, data
+
+
+def _can_confirm(source: Path | None) -> bool:
+    """Return False for a checkout that has only leases, as up to 0.7.0."""
+    return source is None or "consistent_reads" in (source / "trizone/cluster/settings.py").read_text()
 
 
 MODES = {"default": started_cluster, "deployed": deployed_cluster}
@@ -58,5 +66,7 @@ def with_partitions(count: int) -> list[str]:
 
 def add_modes(parser: argparse.ArgumentParser, default: Sequence[str] = tuple(MODES)) -> None:
     """Add the option --modes."""
-    text = f"of its own clusters; deployed is {' '.join(DEPLOYED)}, with signed requests ({' '.join(default)})"
+    text = (
+        f"of its own clusters; deployed is {' '.join(DEPLOYED + CONFIRMED)}, with signed requests ({' '.join(default)})"
+    )
     parser.add_argument("--modes", nargs="+", choices=MODES, default=list(default), help=text)

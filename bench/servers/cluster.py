@@ -146,6 +146,7 @@ class ServerCluster:
         common: dict[str, object] = {
             "cluster_id": "servers",
             "join_token": "only-for-this-benchmark",
+            "consistent_reads": "confirm",
             "archive": (self.folder / "archive").as_uri(),
             "listen": f"{address}:{port}",
             "metrics_listen": f"{address}:{port + 1}",

@@ -60,13 +60,13 @@ class ArchiveFeeds:
         loop.register(ARCHIVE, Consumer(lambda hosted, reader: ArchiveFeed(self, hosted, reader), CHECKPOINT_S))
 
     def handle(self, hosted: HostedReplica, request: storage_pb2.ArchiveRead, responder: Responder) -> None:
-        """Answer under the lease, so that the reply covers every acknowledged write. Raises CorruptItem.
+        """Answer as the leader, so that the reply covers every acknowledged write. Raises CorruptItem.
 
         A request asks for a slice of items, a step of verification, a slice of changes, or just the applied position.
         A damaged store can hide items, so it is verified after they are read. The archiver checks that both
         replies have the same source.
         """
-        feed = self.loop.feed(hosted, ARCHIVE_READER) if hosted.may_read() else None
+        feed = self.loop.feed(hosted, ARCHIVE_READER) if hosted.may_begin_read() else None
         if not isinstance(feed, ArchiveFeed):
             responder.refuse(hosted.not_serving())
             return

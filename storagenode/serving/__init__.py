@@ -11,7 +11,7 @@ Invariants:
 - Each call gets exactly one reply while its stream is open: a result, a failure for the client, or a refusal, after
   which the router retries.
 - A write is answered only once its log entry is committed. A strongly consistent read, and a write that needs no
-  entry, are answered only under the leader's lease.
+  entry, are answered only under the leader's lease, or after a majority's confirmation (`confirmed_answers.py`).
 - Damaged data is never returned.
 - Requests occupy the event loop for a few milliseconds at a time, so that heartbeats are not delayed.
 """

@@ -44,7 +44,10 @@ class Serving:
         self.stream_waits = StreamWaits(clock)
         self.searches = VectorSearches(clock, parts.tasks, search_executor, threads, parts.settings.vector_cache_bytes)
         archive, eventual = ArchiveFeeds(parts, feeds.loop, impairment.blame), EventualReads(parts)
-        reads = ReadHandler(load, feeds.regions, feeds.indexes, archive, self.stream_waits, self.searches, eventual)
+        confirmations = parts.peers.confirmations
+        reads = ReadHandler(
+            load, feeds.regions, feeds.indexes, archive, self.stream_waits, self.searches, eventual, confirmations
+        )
         gate, log = GrowthGate(impairment.blame, feeds.indexes), parts.log
         writes = WriteHandler(
             parts, impairment.pressure, gate, lambda: log.pending_bytes, upkeep.rewinding, feeds.rollover

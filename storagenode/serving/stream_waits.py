@@ -23,7 +23,7 @@ WAITS_MAX: Final = 10_000
 CROWDED_WAIT_SECONDS: Final = 0.25
 """The longest wait while `WAITS_MAX` reads are held. Without any wait, the other consumers would spin."""
 SWEEP_INTERVAL_S: Final = 0.5
-"""How often the waits are checked for lost leases and closed connections, which no event reports."""
+"""How often the waits are checked for lost majorities and closed connections, which no event reports."""
 
 
 @dataclass(slots=True, frozen=True)
@@ -79,7 +79,7 @@ class StreamWaits:
         responder.received_at = self._clock.boottime()  # waiting is not latency
         if responder.connection.is_closed:
             pass
-        elif not hosted.may_read() or (schema := hosted.partition.applied_schema) is None:
+        elif not hosted.may_begin_read() or (schema := hosted.partition.applied_schema) is None:
             responder.refuse(hosted.not_serving())
         else:
             try:
@@ -97,6 +97,6 @@ class StreamWaits:
 
     def _sweep(self) -> None:
         for responder, wait in list(self._waits.items()):
-            if responder.connection.is_closed or not wait.hosted.holds_lease():
+            if responder.connection.is_closed or not wait.hosted.hears_majority():
                 self._answer_or_wait(responder)
         self._sweeper = asyncio.get_running_loop().call_later(SWEEP_INTERVAL_S, self._sweep) if self._waits else None

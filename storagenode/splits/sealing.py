@@ -25,7 +25,7 @@ _log = logging.getLogger(__name__)
 class Sealing:
     """Seals partitions that this node leads.
 
-    `beat_soon` sends an early heartbeat. Heartbeats carry the commit, find the new children and grant leases.
+    `beat_soon` sends an early heartbeat. Heartbeats carry the commit, find the new children and confirm them.
     """
 
     def __init__(self, replicas: ReplicaDirectory, clock: Clock, beat_soon: Callable[[], None]) -> None:
@@ -63,10 +63,13 @@ class Sealing:
             _log.info("partition %d split into %d and %d after %d ms", hosted.partition_id, left, right, pause_ms)
 
     async def _await_children(self, command: SealCommand) -> None:
-        """Wait until both children lead on this node and hold their leases, for at most `HOLD_SECONDS`."""
+        """Wait until both children lead on this node and hear a majority, for at most `HOLD_SECONDS`."""
         until = self._clock.boottime() + HOLD_SECONDS
         while self._clock.boottime() < until:
-            if all(child is not None and child.may_read() for child in map(self._replicas.get, command.split.children)):
+            if all(
+                child is not None and child.may_begin_read()
+                for child in map(self._replicas.get, command.split.children)
+            ):
                 return
             self._beat_soon()
             await asyncio.sleep(STEP_SECONDS)

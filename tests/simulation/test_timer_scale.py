@@ -15,7 +15,7 @@ from tests.support.waiting import until
 from trizone.replication.heartbeats import BeatReply
 from trizone.replication.timing import Timing
 
-SETTINGS = {"timer_scale": 10.0, "roll_call_seconds": 0.0}
+SETTINGS = {"timer_scale": 10.0, "roll_call_seconds": 0.0, "consistent_reads": "lease"}
 
 
 async def restart_unscaled(members):
@@ -107,8 +107,8 @@ def test_auto_admins_leader_has_only_the_lease_that_its_followers_keep(hears_of_
     auto_admin_story(hears_of_it=hears_of_it)()
 
 
-def with_the_leaders_lease(sequence, unfollowed, lease=0.0):
-    return BeatReply(sequence, unfollowed, max(lease, 6.0))
+def with_the_leaders_lease(sequence, unfollowed, lease, *others):
+    return BeatReply(sequence, unfollowed, max(lease, 6.0), *others)
 
 
 MUTANTS = Mutants()

@@ -11,7 +11,10 @@ from typing import Final
 HIDDEN: Final = "(hidden)"
 _NAMES: Final = ("account_id", "cluster_id", "dax_cluster_name", "fork", "kms_default_key", "launch_id", "name", "zone")
 _REGIONS: Final = ("fork_regions", "region", "regions", "s3_region")
-_CHOICES: Final = ("auth", "faults", "forward_regions", "leaders", "log_format", "log_level", "throttling")
+_CHOICES: Final = (
+    *("auth", "consistent_reads", "faults", "forward_regions", "leaders"),
+    *("log_format", "log_level", "throttling"),
+)
 _ADDRESSES: Final = (
     *("advertise", "dax_advertise", "listen", "metrics_listen", "own_listen"),
     *("auto_admins", "peers", "replicators", "seeds"),

@@ -40,10 +40,25 @@ class NodeContact:
         partition = self._partition
         return max((beats.answered_at(partition) for beats in self._follows.values()), default=NEVER)
 
+    def promised_at(self) -> float:
+        """Return when this node last promised a lease for the partition, to any leader."""
+        partition = self._partition
+        return max((beats.promised_at(partition) for beats in self._follows.values()), default=NEVER)
+
     def confirmed_at(self, peer: int, epoch: int) -> float:
         """Return the sending time of the latest beat that the peer's node answered for this partition and epoch."""
         beats = self._leads.get(self._node_of(peer))
         return NEVER if beats is None else beats.confirmed_at(self._partition, epoch)
+
+    def confirmed_ticket(self, peer: int, epoch: int) -> int:
+        """Return the number of the latest ticket for which the peer's node has confirmed this partition and epoch."""
+        beats = self._leads.get(self._node_of(peer))
+        return 0 if beats is None else beats.confirmed_ticket(self._partition, epoch)
+
+    def shares_clock(self, peer: int) -> bool:
+        """Return whether the peer's node runs on this node's clock."""
+        beats = self._leads.get(self._node_of(peer))
+        return beats is not None and beats.shares_clock
 
     def changed(self, epoch: int, leader: int, leads: bool, now: float) -> None:
         """Stop answering beats for the previous leader.

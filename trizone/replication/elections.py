@@ -17,7 +17,7 @@ from trizone.replication import transitions
 from trizone.replication.effects import NOTHING, Effects, EffectsBuilder, HardState
 from trizone.replication.election import Ballot
 from trizone.replication.leadership import Leadership
-from trizone.replication.lease import NEVER, lease_left, serve_from
+from trizone.replication.lease import NEVER, is_free_of_leases, lease_left, serve_from
 from trizone.replication.messages import FIRST_OF_EPOCH, Entry, HandOver, VoteReply, VoteRequest
 from trizone.replication.state import State
 
@@ -145,8 +145,17 @@ class Elections:
             state.election_deadline = now + state.election_timeout()
         left = self._lease_left(now) if granted else 0.0
         doubtful = granted and self._needs_all(request.sender, now)
+        is_free = granted and self._is_free_of_leases(now)
         effects.send_after_flush.append(
-            VoteReply(state.replica, request.sender, state.epoch, granted, lease_left=left, doubtful=doubtful)
+            VoteReply(
+                state.replica,
+                request.sender,
+                state.epoch,
+                granted,
+                lease_left=left,
+                doubtful=doubtful,
+                free_of_leases=is_free,
+            )
         )
 
     def step_vote_reply(self, reply: VoteReply, now: float, effects: EffectsBuilder) -> None:
@@ -163,7 +172,7 @@ class Elections:
             ballot.refused = True
         if ballot is None or not reply.granted or (reply.pre, reply.epoch) != (ballot.pre, ballot.epoch):
             return
-        ballot.grant(reply.sender, serve_from(state.timing, reply.lease_left, now), reply.doubtful)
+        ballot.grant(reply.sender, self._lease_end(reply, now), reply.doubtful)
         if not self._needs_all(reply.sender, now):
             ballot.doubtful.discard(state.replica)
         if not ballot.won(state.membership):
@@ -203,12 +212,12 @@ class Elections:
         A hand-over order is valid only for the very next epoch. Later attempts must wait for the old lease.
         """
         state = self._state
-        left = self._lease_left(now)
+        lease_end = now if self._is_free_of_leases(now) else serve_from(state.timing, self._lease_left(now), now)
         transitions.set_role(state, "candidate", state.epoch + 1, 0, now, effects)
         state.vote = state.replica
         effects.save = HardState(state.epoch, state.vote)
         state.ballot = Ballot(state.epoch, ordered=ordered)
-        state.ballot.grant(state.replica, serve_from(state.timing, left, now), state.doubt.holds)
+        state.ballot.grant(state.replica, lease_end, state.doubt.holds)
         state.election_deadline = now + state.election_timeout()
         if state.ballot.won(state.membership):
             self._become_leader(state.ballot, now, effects)
@@ -271,7 +280,7 @@ class Elections:
         """
         state = self._state
         if reply.granted and not reply.pre and reply.epoch == state.epoch and not leading.old_leases_expired:
-            leading.record_late_vote(reply.sender, serve_from(state.timing, reply.lease_left, now))
+            leading.record_late_vote(reply.sender, self._lease_end(reply, now))
             self.tick_leader(leading, now, effects)
 
     def _become_leader(self, ballot: Ballot, now: float, effects: EffectsBuilder) -> None:
@@ -315,7 +324,15 @@ class Elections:
 
     def _lease_left(self, now: float) -> float:
         state = self._state
-        return lease_left(state.timing, state.contact.answered_at(), state.restarted_at, now)
+        return lease_left(state.timing, state.contact.promised_at(), state.restarted_at, now)
+
+    def _is_free_of_leases(self, now: float) -> bool:
+        state = self._state
+        return is_free_of_leases(state.timing, state.contact, state.restarted_at, now)
+
+    def _lease_end(self, vote: VoteReply, now: float) -> float:
+        """Return when the lease that a vote reports has certainly expired."""
+        return now if vote.free_of_leases else serve_from(self._state.timing, vote.lease_left, now)
 
     def _draw_yield_s(self) -> float:
         """Draw how long to yield to another candidate: much less than that candidate's retry interval."""

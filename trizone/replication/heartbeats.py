@@ -8,6 +8,9 @@ the same while nothing changes. An epoch is Raft's term. The reply lists the par
 that epoch; the others are *covered*. So a beat updates just one timestamp on each side, and small tables hold the
 exceptions for single partitions.
 
+A reply also confirms the tickets that were taken before its beat left (`tickets.py`). A `ConfirmRequest` does only
+that. It refers to an earlier beat instead of listing the pairs, so its cost does not depend on their number.
+
 Invariants:
 - At the leader, a reply confirms a pair only if the answered beat listed it, and as of that beat's sending time.
   If it promises a shorter lease than the leader's own, the beat counts as sent that much earlier.
@@ -23,7 +26,8 @@ from dataclasses import dataclass
 from random import Random
 from typing import NamedTuple
 
-from trizone.replication.lease import NEVER
+from trizone.replication.lease import ANY_CLOCK, NEVER, NO_CLOCK
+from trizone.replication.tickets import TicketCounter
 from trizone.replication.timing import Timing
 
 _PAIR = struct.Struct("<QQ")
@@ -38,23 +42,41 @@ class Beat:
     """One heartbeat from a leading node.
 
     `enrolled`: packed (partition, epoch) pairs, `<QQ`, sorted. `commits`: packed (partition, commit position) pairs.
+    `clock`: the name of the sender's clock (`lease.py`), or None from a leader that relies on any answer as a lease.
     """
 
     sequence: int
     enrolled: bytes
     commits: bytes
+    clock: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class BeatReply:
     """The reply to a beat. `unfollowed`: its partitions, packed as `<Q`, that are not followed in the listed epoch.
 
-    `lease`: the seconds that the sender promises.
+    `lease`: the seconds for which it counts as contact. With `shares_clock`, the sender promises them as a lease.
     """
 
     sequence: int
     unfollowed: bytes
     lease: float
+    shares_clock: bool = True
+
+
+class ConfirmRequest(NamedTuple):
+    """Asks a node whether it still follows the pairs of the answered beat with sequence number `beat`."""
+
+    ticket: int
+    beat: int
+
+
+class ConfirmReply(NamedTuple):
+    """Repeats a `ConfirmRequest`, and adds `unfollowed` as in a `BeatReply`."""
+
+    ticket: int
+    beat: int
+    unfollowed: bytes
 
 
 class ReceivedBeat(NamedTuple):
@@ -73,17 +95,32 @@ class LeaderBeats:
     """Builds the beats for one peer node, and records which local leaders its replies confirm.
 
     `first_sequence` must rise across restarts, so that old replies match no new beat: incarnation << 32 will do.
+    `clock` names this process's clock, and all peers share its `tickets`.
     """
 
-    def __init__(self, first_sequence: int = 0, timing: Timing | None = None) -> None:
+    def __init__(
+        self,
+        first_sequence: int = 0,
+        timing: Timing | None = None,
+        clock: str = ANY_CLOCK,
+        tickets: TicketCounter | None = None,
+    ) -> None:
         self.timing = timing or Timing()
+        self.shares_clock = clock == ANY_CLOCK
+        """Whether the peer's last answer promised a lease. Before the first, only an operator's word says so."""
+        self.answered_ticket = 0
+        """The number of the latest ticket for which the peer has replied."""
+        self._clock = clock
+        self._tickets = tickets or TicketCounter()
+        self._first_sequence = self._ticket_beat = first_sequence  # `_ticket_beat` lists the pairs of that reply
+        self._ticket_refused: Collection[int] = ()  # the partitions that it left out
         self.promised_s = self.timing.lease / self.timing.scale
         """The lease of the peer's last answer."""
         self.last_answer_at = NEVER
         self.changed = False
         """Whether pairs were enrolled since the last beat. If so, send the next one now: a lease depends on it."""
         self._sequence = first_sequence
-        self._sent_at: dict[int, float] = {}  # by sequence number, for unanswered beats
+        self._sent: dict[int, tuple[float, int]] = {}  # the time and ticket of unanswered beats, by sequence number
         self._answered_sequence = first_sequence
         self._answered_sent_at = self._confirmed_at = NEVER
         self._enrolled: dict[int, tuple[int, int]] = {}  # by partition: its epoch, and the first beat that lists it
@@ -140,12 +177,12 @@ class LeaderBeats:
     def beat(self, now: float) -> Beat:
         """Return the next beat. Send it at once, because the lease is counted from `now`."""
         self._sequence += 1
-        self._sent_at[self._sequence] = now
-        if len(self._sent_at) > _SENT_TIMES_MAX:
-            del self._sent_at[next(iter(self._sent_at))]
+        self._sent[self._sequence] = now, self._tickets.last
+        if len(self._sent) > _SENT_TIMES_MAX:
+            del self._sent[next(iter(self._sent))]
         self.changed = False
         commits = b"".join(_PAIR.pack(partition, commit[0]) for partition, commit in self._pending_commits.items())
-        return Beat(self._sequence, self._packed, commits)
+        return Beat(self._sequence, self._packed, commits, self._clock)
 
     def answered(self, reply: BeatReply, now: float) -> tuple[int, ...]:
         """Process a reply, ignoring one that is older than the last.
@@ -153,9 +190,9 @@ class LeaderBeats:
         Returns the partitions that the peer does not follow, for `Sending.not_followed`. Those that were enrolled again
         or withdrawn since that beat are left out.
         """
-        sent_at = self._sent_at.get(reply.sequence)
-        if sent_at is None or reply.sequence <= self._answered_sequence:
+        if reply.sequence not in self._sent:
             return ()
+        sent_at, ticket = self._sent[reply.sequence]
         self.last_answer_at = now
         refused: dict[int, float] = {}
         for (partition,) in _ID.iter_unpack(reply.unfollowed):
@@ -165,11 +202,12 @@ class LeaderBeats:
                 refused[partition] = self.confirmed_at(partition, epoch)
         self._refused = refused
         self._answered_sequence, self._answered_sent_at = reply.sequence, sent_at
-        self.promised_s = reply.lease
+        self._record_ticket(ticket, reply.sequence, refused)
+        self.promised_s, self.shares_clock = reply.lease, reply.shares_clock
         shortfall_s = self.timing.lease - self.promised_s
         self._confirmed_at = sent_at - shortfall_s if shortfall_s > 0 else sent_at
-        for sequence in [sequence for sequence in self._sent_at if sequence <= reply.sequence]:
-            del self._sent_at[sequence]
+        for sequence in [sequence for sequence in self._sent if sequence <= reply.sequence]:
+            del self._sent[sequence]
         if self._pending_commits:
             # A replica that does not follow yet ignores the commit position, so resend it.
             pending = self._pending_commits.items()
@@ -184,6 +222,27 @@ class LeaderBeats:
             return NEVER
         return self._refused.get(partition, self._confirmed_at)
 
+    def confirm_request(self) -> ConfirmRequest:
+        """Return a request that covers all tickets so far, for the pairs of the last answered beat."""
+        return ConfirmRequest(self._tickets.last, self._answered_sequence)
+
+    def confirmed(self, reply: ConfirmReply) -> None:
+        """Process the reply to a `confirm_request`, unless that was sent before a restart."""
+        if reply.beat > self._first_sequence:
+            refused = {partition for (partition,) in _ID.iter_unpack(reply.unfollowed)}
+            self._record_ticket(reply.ticket, reply.beat, refused)
+
+    def confirmed_ticket(self, partition: int, epoch: int) -> int:
+        """Return `answered_ticket` if that reply confirmed the pair, and otherwise 0."""
+        enrolled = self._enrolled.get(partition)
+        if enrolled is None or enrolled[0] != epoch or enrolled[1] > self._ticket_beat:
+            return 0
+        return 0 if partition in self._ticket_refused else self.answered_ticket
+
+    def _record_ticket(self, ticket: int, beat: int, refused: Collection[int]) -> None:
+        if (ticket, beat) >= (self.answered_ticket, self._ticket_beat):
+            self.answered_ticket, self._ticket_beat, self._ticket_refused = ticket, beat, refused
+
 
 def beat_interval(timing: Timing, peers: Iterable[LeaderBeats]) -> float:
     """Return the time between beats. It is scaled only as far as the leases that all peers have promised."""
@@ -193,13 +252,19 @@ def beat_interval(timing: Timing, peers: Iterable[LeaderBeats]) -> float:
 
 
 class FollowerBeats:
-    """Answers the beats of one peer node, and detects when the leaders on that node have gone silent."""
+    """Answers the beats of one peer node, and detects when the leaders on that node have gone silent.
 
-    def __init__(self, timing: Timing, random: Random) -> None:
+    `clock` names this process's clock.
+    """
+
+    def __init__(self, timing: Timing, random: Random, clock: str = ANY_CLOCK) -> None:
         self.heard_at = NEVER
         """When the last beat arrived."""
         self._timing = timing
         self._random = random
+        self._clock = clock
+        self._promised_at = NEVER  # when an answer last promised a lease
+        self._sequence = 0  # of the last beat
         self._enrolled = b""  # as in the last beat
         self._unfollowed = b""  # `_uncovered`, packed for the reply
         self._stale: set[int] = set()  # partitions of the last beat whose replica has changed since
@@ -236,7 +301,10 @@ class FollowerBeats:
         if self._former_answers and now >= self._forget_at:
             self._forget_at, horizon = now + _EXPIRED_KEPT_S, now - self._timing.lease - _EXPIRED_KEPT_S
             self._former_answers = {partition: at for partition, at in self._former_answers.items() if at > horizon}
-        self.heard_at = now
+        self.heard_at, self._sequence = now, beat.sequence
+        promises = beat.clock is None or beat.clock == self._clock != NO_CLOCK
+        if promises:
+            self._promised_at = now
         self._silence_deadlines = None
         covered = self._covered
         commits = tuple(
@@ -244,7 +312,19 @@ class FollowerBeats:
             for partition, position in (_PAIR.iter_unpack(beat.commits) if beat.commits else ())
             if partition in covered
         )
-        return ReceivedBeat(BeatReply(beat.sequence, self._unfollowed, self._timing.lease), commits, withdrawn)
+        reply = BeatReply(beat.sequence, self._unfollowed, self._timing.lease, promises)
+        return ReceivedBeat(reply, commits, withdrawn)
+
+    def confirm(self, request: ConfirmRequest, follows: Callable[[int, int], bool]) -> ConfirmReply | None:
+        """Answer a request, unless a restart has forgotten its beat. Calls `follows` only for changed replicas."""
+        if request.beat > self._sequence:
+            return None
+        left = (partition for partition in sorted(self._stale) if not follows(partition, self._pairs[partition]))
+        return ConfirmReply(request.ticket, request.beat, self._unfollowed + b"".join(map(_ID.pack, left)))
+
+    def promised_at(self, partition: int) -> float:
+        """Return a time at or after the last answer that promised a lease for `partition`, or `NEVER`."""
+        return min(self.answered_at(partition), self._promised_at)
 
     def answered_at(self, partition: int) -> float:
         """Return when a beat that covered `partition` was last answered; `NEVER` if none was, or very long ago."""

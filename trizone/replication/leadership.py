@@ -1,7 +1,8 @@
 """The state that a Raft leader keeps for one epoch (term): its peers' progress, its lease, and when it may serve.
 
-The lease rests on *beats*, the heartbeats between nodes (`lease.py`). A *hand-over* is a leadership transfer. A *log
-replica* votes and keeps the log but has no state; the other replicas are *full*.
+The lease rests on *beats*, the heartbeats between nodes (`lease.py`). Without one, answers wait for the confirmation of
+a *ticket* (`tickets.py`). A *hand-over* is a leadership transfer. A *log replica* votes and keeps the log but has no
+state; the other replicas are *full*.
 
 Invariants:
 - The leader serves once `old_leases_expired` is set and an entry of its own epoch is applied.
@@ -66,7 +67,10 @@ class Leadership:
         self._membership = membership = history.current
         self._timing = timing
         self._contact = contact
-        self._lease_until = NEVER
+        self._lease_until = self._contact_until = NEVER
+        # Former voters stay, because one can still be elected until the membership without it is committed.
+        self._other_voters = set(membership.replicas()) - {replica}
+        self._confirmed_ticket = 0
         self._majority_heard_at = NEVER  # when the latest beat that a majority confirmed was sent
         self._held = 0  # the position up to which log replicas may trim
         self._lacked: Lacked | None = None
@@ -94,7 +98,8 @@ class Leadership:
         self._majority_heard_at = max(self._majority_heard_at, self._majority_confirmed_at(last))
         self._membership = membership
         self._has_log_only = membership.has_log_only
-        self._lease_until = NEVER
+        self._lease_until = self._contact_until = NEVER
+        self._other_voters |= set(membership.replicas()) - {self.replica}
         if self._lacked:  # a new member may lack anything
             self._lacked = ALL_LACKED
         self._progress = {
@@ -127,25 +132,42 @@ class Leadership:
 
     def lease_valid(self, now: float) -> bool:
         """Return whether the lease covers `now`. The beats are consulted only when the cached lease has run out."""
-        if now >= self._lease_until:
-            self._refresh_lease(now)
+        if now >= self._lease_until and all(map(self._contact.shares_clock, self._other_voters)):
+            self._refresh_contact(now)
+            self._lease_until = self._contact_until
         return now < self._lease_until
 
+    def hears_majority(self, now: float) -> bool:
+        """Return whether a majority has answered a beat of the last lease period, with or without a promise."""
+        if now >= self._contact_until:
+            self._refresh_contact(now)
+        return now < self._contact_until
+
+    def is_confirmed(self, ticket: int) -> bool:
+        """Return whether a majority has confirmed this epoch in reply to messages that carry this ticket's number."""
+        if ticket > self._confirmed_ticket:
+            confirmed = reached_by_majority(
+                self._membership,
+                lambda voter: ticket if voter == self.replica else self._contact.confirmed_ticket(voter, self.epoch),
+            )
+            self._confirmed_ticket = max(self._confirmed_ticket, confirmed)
+        return ticket <= self._confirmed_ticket
+
     def confirmed_at(self, now: float) -> float:
-        """Return the latest time at which this is known to have been the only leader."""
-        return now if self.lease_valid(now) else self._majority_heard_at
+        """Return the latest time at which this is taken to have been the only leader."""
+        return now if self.hears_majority(now) else self._majority_heard_at
 
     def has_lost_quorum(self, now: float, extension: float) -> bool:
         """Return whether no majority has answered for an election timeout plus `extension`."""
         timeout_s = self._timing.election_min + extension
         if now - max(self.elected_at, self._majority_heard_at) <= timeout_s:
             return False
-        self._refresh_lease(now)
+        self._refresh_contact(now)
         return now - self._majority_heard_at > timeout_s
 
-    def _refresh_lease(self, now: float) -> None:
+    def _refresh_contact(self, now: float) -> None:
         confirmed = self._majority_confirmed_at(now)
-        self._lease_until = confirmed + self._timing.lease
+        self._contact_until = confirmed + self._timing.lease
         self._majority_heard_at = max(self._majority_heard_at, confirmed)
 
     def _majority_confirmed_at(self, now: float) -> float:

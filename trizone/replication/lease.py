@@ -1,5 +1,8 @@
 """Leader leases, which let a leader read without a round trip. They rest on *beats*, the heartbeats between nodes.
 
+A hypervisor can pause a machine with its clock, so only voters that *share a clock* use leases: they pause together.
+Each process names its clock, and promises a lease to leaders that name the same one. Others confirm (`tickets.py`).
+
 A leader may read locally while a majority has answered a beat within the last lease period. It counts from the
 *sending* of the beat, on its own clock. Voters do not withhold votes. Instead, each vote reports the remainder of the
 lease that the voter last confirmed, counted from *receipt*, which is never before the sending. Any majority that
@@ -19,6 +22,8 @@ from trizone.replication.timing import Timing
 
 NEVER = float("-inf")
 """The time of an event that has not happened. It is earlier than every real time."""
+NO_CLOCK, ANY_CLOCK = "", "any"
+"""The names of a clock that is shared with nobody, and of one whose operator vouches that it never pauses."""
 
 
 class Contact(Protocol):
@@ -28,8 +33,20 @@ class Contact(Protocol):
         """Return when this node last answered a beat that covered this replica, from any leader, or `NEVER`."""
         ...
 
+    def promised_at(self) -> float:
+        """Return the same as `answered_at`, of the answers that promised a lease. It may err towards a later time."""
+        ...
+
     def confirmed_at(self, peer: int, epoch: int) -> float:
         """Return the sending time of the latest beat that replica `peer` answered for this partition and epoch."""
+        ...
+
+    def confirmed_ticket(self, peer: int, epoch: int) -> int:
+        """Return the number of the latest ticket for which replica `peer` has confirmed this epoch, or 0."""
+        ...
+
+    def shares_clock(self, peer: int) -> bool:
+        """Return whether replica `peer` runs on this one's clock, so that its answers promise a lease."""
         ...
 
     def changed(self, epoch: int, leader: int, leads: bool, now: float) -> None:
@@ -47,8 +64,17 @@ class NoContact:
     def answered_at(self) -> float:
         return NEVER
 
+    def promised_at(self) -> float:
+        return NEVER
+
     def confirmed_at(self, peer: int, epoch: int) -> float:  # noqa: ARG002
         return NEVER
+
+    def confirmed_ticket(self, peer: int, epoch: int) -> int:  # noqa: ARG002
+        return 0
+
+    def shares_clock(self, peer: int) -> bool:  # noqa: ARG002
+        return False
 
     def changed(self, epoch: int, leader: int, leads: bool, now: float) -> None:
         """There are no heartbeats to update."""
@@ -57,12 +83,19 @@ class NoContact:
         """There are no heartbeats to update."""
 
 
-def lease_left(timing: Timing, answered_at: float, restarted_at: float, now: float) -> float:
+def lease_left(timing: Timing, promised_at: float, restarted_at: float, now: float) -> float:
     """Return the seconds left of the last lease that a voter may have confirmed.
 
     `restarted_at` is `NEVER` for a new replica.
     """
-    return max(0.0, max(answered_at, restarted_at) + timing.lease + timing.voter_margin - now)
+    return max(0.0, max(promised_at, restarted_at) + timing.lease + timing.voter_margin - now)
+
+
+def is_free_of_leases(timing: Timing, contact: Contact, restarted_at: float, now: float) -> bool:
+    """Return whether a voter's last leader used no lease, and any earlier lease is over by more than the margin."""
+    promised_at = contact.promised_at()
+    is_over = not lease_left(timing, promised_at, restarted_at, now - timing.drift_margin)
+    return is_over and promised_at < contact.answered_at()
 
 
 def serve_from(timing: Timing, left: float, now: float) -> float:

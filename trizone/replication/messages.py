@@ -56,6 +56,8 @@ class VoteReply:
     lease_left: float = 0.0
     doubtful: bool = False
     """The vote counts only in a unanimous election (`election.Doubt`)."""
+    free_of_leases: bool = False
+    """The winner need not even wait for `Timing.drift_margin` (`lease.is_free_of_leases`)."""
 
 
 class Lacked(NamedTuple):

@@ -1,4 +1,4 @@
-"""The entry point of Raft with leases: the state machine of one replica. README.md draws its states.
+"""The entry point of Raft: the state machine of one replica. README.md draws its states.
 
 The host, or *shell*, calls a `Replica` for each event: a message, a timer, a proposal, a flush or an apply. Each call
 returns the `Effects` to perform. The state in memory changes at once, but votes and acknowledgements wait for the

@@ -16,6 +16,7 @@ from trizone.replication.log import Log, LogSummary
 from trizone.replication.membership import Membership
 from trizone.replication.messages import ALL_LACKED, Lacked
 from trizone.replication.missing import SnapshotNeed
+from trizone.replication.tickets import Ticket
 from trizone.replication.timing import Timing
 
 type Role = Literal["leader", "follower", "candidate"]
@@ -197,7 +198,7 @@ class State:
         return self.leading is not None and self.leading.has_append_for(peer)
 
     def follows(self, epoch: int) -> bool:
-        """Return whether it follows the leader of `epoch`. Only then does its node confirm that leader's lease."""
+        """Return whether it follows the leader of `epoch`. Only then does its node confirm that leader."""
         return epoch == self.epoch and self.leader not in (0, self.replica)
 
     @property
@@ -214,15 +215,29 @@ class State:
         if not self.is_voter(self.replica) or self.commit - self.applied > IN_SYNC_UNAPPLIED_MAX:
             return False
         if self.leading is not None:
-            return self.leading.lease_valid(now)
+            return self.leading.hears_majority(now)
         return self.hears_leader(now) and self.commit >= self.leader_commit
 
     def may_read(self, now: float) -> bool:
-        """Return whether it may serve a strong read. Check this after receiving a request and before replying."""
+        """Return whether its lease lets it answer a strong read alone. Check this between the request and the reply."""
         return self.may_write() and self.leading is not None and self.leading.lease_valid(now)
 
+    def may_begin_read(self, now: float) -> bool:
+        """Return whether it serves and hears a majority. Unless it `may_read`, the reply waits for `is_confirmed`."""
+        return self.may_write() and self.leading is not None and self.leading.hears_majority(now)
+
+    def is_confirmed(self, ticket: Ticket) -> bool:
+        """Return whether a majority has confirmed its epoch since it took the ticket, by a reply or by a commit."""
+        if self.leading is None or ticket.epoch != self.epoch:
+            return False
+        return self.commit > ticket.position or self.leading.is_confirmed(ticket.number)
+
+    def may_await(self, ticket: Ticket, now: float) -> bool:
+        """Return whether the ticket may still be confirmed soon: it leads that epoch, and hears a majority."""
+        return self.leading is not None and ticket.epoch == self.epoch and self.leading.hears_majority(now)
+
     def may_write(self) -> bool:
-        """Return whether `propose` may be called. Rejecting a write reveals state, so that needs `may_read` too."""
+        """Return whether `propose` may be called. Rejecting a write reveals state, so that is a strong read."""
         return self.leading is not None and self.leading.serves(self.applied)
 
     def deadline(self) -> float | None:

@@ -16,17 +16,18 @@ from random import Random
 
 from tests.support.fakes.replication_member import Disk, Installed, Member, Record
 from trizone.replication.contact import NodeContact
-from trizone.replication.heartbeats import Beat, BeatReply, FollowerBeats, LeaderBeats
-from trizone.replication.lease import NEVER
+from trizone.replication.heartbeats import Beat, BeatReply, ConfirmReply, ConfirmRequest, FollowerBeats, LeaderBeats
+from trizone.replication.lease import ANY_CLOCK, NEVER, NO_CLOCK
 from trizone.replication.membership import Membership
 from trizone.replication.messages import MEMBERSHIP, NORMAL, AppendReply, Entry, Message
+from trizone.replication.tickets import Ticket, TicketCounter
 from trizone.replication.timing import Timing
 
 PARTITION = 7
 LANE_TIMEOUT = 0.4
 FAULTS = ("crash", "crash", "machine", "cut", "isolate", "freeze", "hand over", "rumour", "rumour")
 AT_LEADERS = ("hand over", "rumour")
-Content = Message | Beat | BeatReply
+Content = Message | Beat | BeatReply | ConfirmRequest | ConfirmReply
 
 
 class ViolationError(AssertionError):
@@ -73,8 +74,10 @@ class Node:
         self.disk.restore()
         self.incarnation += 1
         world.unchecked.add(self.number)
-        self.leads = {peer: LeaderBeats(self.incarnation << 32) for peer in self.peers}
-        self.follows = {peer: FollowerBeats(world.timing, world.random) for peer in self.peers}
+        self.tickets = TicketCounter()
+        self.held_reads: list[tuple[Ticket, bool]] = []  # each with whether a later leader had been elected
+        self.leads = {peer: LeaderBeats(self.incarnation << 32, None, world.clock, self.tickets) for peer in self.peers}
+        self.follows = {peer: FollowerBeats(world.timing, world.random, world.clock) for peer in self.peers}
         self.lane_busy: dict[int, int] = {}
         self.lane_epochs: dict[int, int] = {}
         self.flushing = self.applying = False
@@ -195,6 +198,15 @@ class Node:
         for peer, beats in self.leads.items():
             self.world.send(self.number, peer, beats.beat(self.now))
 
+    def begin_read(self) -> None:
+        """Take a ticket if this node serves, and ask all peers to confirm it."""
+        replica = self.alive().replica
+        if replica.may_begin_read(self.now):
+            ticket = self.tickets.take(replica.epoch, replica.last_position)
+            self.held_reads.append((ticket, max(self.world.leaders) > replica.epoch))
+            for peer, beats in self.leads.items():
+                self.world.send(self.number, peer, beats.confirm_request())
+
     def alive(self) -> Member:
         """Return the member, which must be running."""
         assert self.member is not None
@@ -211,6 +223,11 @@ class Node:
                     member.perform(member.replica.commit_heard(position, epoch))
                 for _, epoch in answer.withdrawn:
                     member.perform(member.replica.elections.leader_gone(epoch, self.now))
+            case ConfirmRequest():
+                if reply := self.follows[sender].confirm(content, lambda _, epoch: member.replica.follows(epoch)):
+                    self.world.send(self.number, sender, reply)
+            case ConfirmReply():
+                self.leads[sender].confirmed(content)
             case BeatReply():
                 for _ in self.leads[sender].answered(content, self.now):
                     for peer in member.replica.membership.members:
@@ -329,6 +346,9 @@ class World:
         """By position and epoch: the entry first seen there, and the epoch of the entry before it."""
         self.proposed = 0
         self.reads = 0
+        self.clock = ANY_CLOCK
+        self.confirmed = 0
+        """The reads that a majority has confirmed."""
         self.acknowledged = 0
         self.lost_disks: dict[int, Disk] = {}
         """The disks of wiped replicas. They still count as copies, because a wiped replica never votes again."""
@@ -337,6 +357,19 @@ class World:
         self.nodes: dict[int, Node] = {}
         for number in self.numbers:
             self.nodes[number] = Node(self, number, founder=number <= size)
+
+    def confirm_reads(self) -> None:
+        """Restart the nodes on clocks that they do not share, and keep sending strong reads to all of them."""
+        self.clock = NO_CLOCK
+        for node in self.nodes.values():
+            node.start()
+        self._send_reads()
+
+    def _send_reads(self) -> None:
+        for node in self.nodes.values():
+            if node.member is not None:
+                node.later(0.0, node.begin_read)
+        self.after(self.random.uniform(0.0, 0.05), self._send_reads)
 
     # Running
 
@@ -509,6 +542,7 @@ class World:
         if replica.lacks_state and replica.role == "leader":
             self.fail(f"node {node.number} leads without its state")
         self._check_log(member)
+        self._check_held_reads(node, member)
         for entry in member.log[len(self.committed) : replica.commit]:
             self.committed.append(entry)
             self._check_majority(entry, replica.membership)
@@ -524,6 +558,17 @@ class World:
                 self.fail(f"node {node.number} was elected without being a voter")
             if replica.epoch == max(self.leaders) and member.log[: len(self.committed)] != self.committed:
                 self.fail(f"leader {node.number} of epoch {replica.epoch} lacks committed entries")
+
+    def _check_held_reads(self, node: Node, member: Member) -> None:
+        """Check that no read is confirmed that began after a later leader's election. Forget the confirmed ones."""
+        held, node.held_reads = node.held_reads, []
+        for ticket, is_stale in held:
+            if member.replica.is_confirmed(ticket):
+                self.confirmed += 1
+                if is_stale:
+                    self.fail(f"node {node.number} confirms a read after a later leader's election")
+            elif member.replica.may_await(ticket, node.now):
+                node.held_reads.append((ticket, is_stale))
 
     def _check_log(self, member: Member) -> None:
         """Check Raft's log matching: position and epoch determine an entry, and the epoch of the one before it."""

@@ -198,7 +198,7 @@ def test_a_deposed_leader_refuses_a_group_of_consistent_gets():
         old = leader(shop)
         for node in shop.cluster.nodes:
             shop.cluster.network.cut(old.name, node.name)
-        assert await until(lambda: not old.hosted_of("texts")[0].may_read(), 5, step=0.01)
+        assert await until(lambda: not old.hosted_of("texts")[0].may_begin_read(), 5, step=0.01)
         assert found(await shop.send(gets(shop))) == items()
         assert shop.router.gets.answered == 0
 

@@ -89,7 +89,7 @@ def test_many_batches_are_cut_into_groups_whose_replies_have_room():
 
 
 DECLINES = {
-    "without a lease": lambda hosted, patch: patch.setattr(hosted.replica, "may_read", lambda _: False),
+    "without a majority": lambda hosted, patch: patch.setattr(hosted.replica, "may_begin_read", lambda _: False),
     "being sealed": lambda hosted, patch: patch.setattr(hosted.splitting, "held", []),
     "damaged": lambda hosted, patch: patch.setattr(hosted, "may_serve", False),
     "in another epoch": lambda hosted, patch: patch.setattr(hosted.replica, "epoch", hosted.replica.epoch + 1),
@@ -151,7 +151,8 @@ def test_a_cold_partition_delays_no_other_and_its_keys_then_wait_in_groups_of_th
         is_cold = [each.id == cold.partition_id for each in partitions(shop)]
         with coldness.of(node.disk).of(inf):
             answers = []
-            for wave, waiting in ((1, sum(is_cold)), (2, sum(is_cold) + 1)):
+            # The router takes a wave in two turns, and each turn of the second wave has one cold group.
+            for wave, waiting in ((1, sum(is_cold)), (2, sum(is_cold) + 2)):
                 answers += [shop.send([each]) for each in gets(shop)]
                 assert await until(lambda: node.node.load.waiting == waiting, 0.1, step=0.001)  # noqa: B023
                 assert await until(lambda: sum(each.done() for each in answers) == wave * is_cold.count(False), 0.1)  # noqa: B023

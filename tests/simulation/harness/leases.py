@@ -1,4 +1,4 @@
-"""Leases exclude each other: while a leader takes writes, none of an earlier epoch may read, asked or not."""
+"""Leases exclude each other: while a leader takes writes, none of an earlier epoch may read alone, asked or not."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -32,10 +32,10 @@ class Leases:
 
         may_read_latest = GroupedReads._may_read_latest
 
-        def read_in_group(reads: GroupedReads, hosted: HostedReplica, keys: list[bytes]) -> bool:
+        def read_in_group(reads: GroupedReads, hosted: HostedReplica, *arguments: Any) -> bool:
             if hosted.replica.role == "leader" and len(self.wrong) < WRONG_MAX:
                 self._check(hosted.partition_id)
-            return may_read_latest(reads, hosted, keys)
+            return may_read_latest(reads, hosted, *arguments)
 
         with patch.object(Dispatcher, "handle", handled), patch.object(GroupedReads, "_may_read_latest", read_in_group):
             yield

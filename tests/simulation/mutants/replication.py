@@ -202,6 +202,8 @@ def forget_to_sync_the_vote() -> Iterator[None]:
 
 # --- leases ---
 
+LEASES = Shape(settings={"consistent_reads": "lease"})
+
 
 @mutant(
     f"may read in epoch|{WRONG_ANSWER}",
@@ -209,6 +211,7 @@ def forget_to_sync_the_vote() -> Iterator[None]:
     clients=6,
     think=(0.02, 0.2),
     pause=(3.5, 5.0),
+    shape=LEASES,
 )
 def one_beat_renews_every_lease() -> Iterator[None]:
     """An answer from a node counts for all partitions that are led beside it, whatever it says of them, and a node that
@@ -278,6 +281,7 @@ def refuse_without_a_lease() -> Iterator[None]:
     think=(0.02, 0.2),
     silence=0.1,
     pause=(1.0, 2.5),
+    shape=LEASES,
 )
 def count_the_lease_from_the_answer() -> Iterator[None]:
     """A leader counts its lease from when an answer came, not from when its beat left."""
@@ -302,6 +306,7 @@ def count_the_lease_from_the_answer() -> Iterator[None]:
     think=(0.02, 0.2),
     silence=0.1,
     pause=(0.5, 2.0),
+    shape=LEASES,
 )
 def resume_reads_after_a_hand_over() -> Iterator[None]:
     """A leader that ordered another to stand goes on serving."""
@@ -336,11 +341,11 @@ def read_unapplied_state() -> Iterator[None]:
 def read_what_is_applied_so_far() -> Iterator[None]:
     """Reads do not look for writes that were answered before they were applied."""
     no_flush = replaced(ApplyQueue, "flush", lambda *_: None).checked()
-    lease_suffices = replaced(HostedReplica, "may_read", lambda hosted, *_: hosted.holds_lease()).checked()
+    leading_suffices = replaced(HostedReplica, "may_begin_read", lambda hosted, *_: hosted.hears_majority()).checked()
 
     def make(original: Any) -> Any:
         def handle(self: Dispatcher, hosted: HostedReplica, responder: Responder) -> bool:
-            with no_flush, lease_suffices:
+            with no_flush, leading_suffices:
                 done: bool = original(self, hosted, responder)
                 return done
 

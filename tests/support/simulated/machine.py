@@ -23,16 +23,24 @@ class CutShort(BaseException):
 
 
 class SimulatedClock(SoleClock):
-    """Clocks of one machine: the calendar is off by `skew` seconds, the oscillator runs at `1 + drift`."""
+    """Clocks of one machine: the calendar is off by `skew` seconds, the oscillator runs at `1 + drift`.
+
+    Processes whose clocks have the same `machine_id` count as sharing a machine. By default none do.
+    """
 
     def __init__(self, *, skew: float = 0.0, drift: float = 0.0, boot_offset: float = 0.0) -> None:
         self.skew = skew
+        self.machine_id = ""
         self._drift = drift
         self._boot_offset = boot_offset
 
     def boottime(self) -> float:
         """Virtual seconds since the machine started, as its own oscillator counts them."""
         return self._elapsed() + self._boot_offset
+
+    def machine(self, address: str) -> str:  # noqa: ARG002
+        """The `machine_id`."""
+        return self.machine_id
 
     def wall(self) -> float:
         """The calendar as this machine believes it."""

@@ -17,6 +17,7 @@ from trizone.replication.log import ENTRY_OVERHEAD, LogSummary
 from trizone.replication.membership import Membership
 from trizone.replication.messages import Append, AppendReply, Entry, HandOver, VoteReply, VoteRequest
 from trizone.replication.replica import Replica
+from trizone.replication.tickets import TicketCounter
 
 
 class FakeContact:
@@ -24,6 +25,8 @@ class FakeContact:
 
     def __init__(self) -> None:
         self.answered = NEVER
+        self.has_one_clock = True
+        self.tickets: dict[int, int] = {}
         self.confirmed: dict[int, float] = {}
         self.told: list[tuple[int, int, bool]] = []
 
@@ -35,6 +38,20 @@ class FakeContact:
         """Return when the last heartbeat that the peer confirmed was sent."""
         assert epoch > 0
         return self.confirmed.get(peer, NEVER)
+
+    def promised_at(self) -> float:
+        """Return when this node last promised a lease."""
+        return self.answered if self.has_one_clock else NEVER
+
+    def confirmed_ticket(self, peer: int, epoch: int) -> int:
+        """Return the number of the last ticket that the peer confirmed."""
+        assert epoch > 0
+        return self.tickets.get(peer, 0)
+
+    def shares_clock(self, peer: int) -> bool:
+        """Return whether the peer runs on this replica's clock."""
+        assert peer > 0
+        return self.has_one_clock
 
     def changed(self, epoch: int, leader: int, leads: bool, now: float) -> None:
         """Record a change of epoch or leader."""
@@ -204,6 +221,32 @@ def test_lease_counts_the_leader_itself() -> None:
     assert not node.replica.may_read(1.0 + TIMING.lease)
     contact.confirmed[2] = 1.5
     assert node.replica.may_read(1.0 + TIMING.lease)
+
+
+def test_without_a_shared_clock_a_read_needs_one_peers_confirmation() -> None:
+    contact = FakeContact()
+    contact.has_one_clock = False
+    replica = leading(contact=contact).replica
+    contact.confirmed[3] = 1.0
+    assert replica.may_begin_read(1.0)
+    assert not replica.may_read(1.0)
+    ticket = TicketCounter().take(replica.epoch, replica.last_position)
+    contact.tickets = {2: ticket.number - 1, 3: ticket.number - 1}
+    assert not replica.is_confirmed(ticket)
+    assert replica.may_await(ticket, 1.0)
+    assert not replica.may_await(ticket, 1.0 + TIMING.lease)
+    contact.tickets[2] = ticket.number
+    assert replica.is_confirmed(ticket)
+    assert not replica.is_confirmed(ticket._replace(epoch=replica.epoch - 1))
+
+
+@pytest.mark.parametrize(("restarted_at", "is_free"), [(0.0, True), (5.0 - TIMING.lease, False), (4.9, False)])
+def test_a_voter_that_promised_nothing_is_free_of_leases_unless_it_has_restarted(restarted_at, is_free) -> None:
+    contact = FakeContact()
+    contact.answered, contact.has_one_clock = 5.0, False
+    node = Member(1, THREE, TIMING, now=5.0, restarted_at=restarted_at, contact=contact)
+    (vote,) = node.replica.step(VoteRequest(2, 1, 1, 0, 0), 5.0).send_after_flush
+    assert vote.free_of_leases == is_free
 
 
 def test_a_leader_steps_down_when_no_majority_answers() -> None:

@@ -316,6 +316,7 @@ def vote_reply_to_wire(partition: int, message: VoteReply) -> replication_pb2.Vo
         pre=message.pre,
         lease_left_us=-int(-message.lease_left * _MICROSECONDS // 1),
         doubtful=message.doubtful,
+        free_of_leases=message.free_of_leases,
     )
 
 
@@ -329,6 +330,7 @@ def vote_reply_from_wire(message: replication_pb2.VoteReply) -> VoteReply:
         message.pre,
         message.lease_left_us / _MICROSECONDS,
         message.doubtful,
+        message.free_of_leases,
     )
 
 

@@ -4,6 +4,7 @@ A service does not rely on its machine's wall clock. It compares the clocks of t
 the *agreed time* (`trizone.cluster.timekeeping`). The simple clocks here compare nothing.
 """
 
+import os
 import time
 from abc import ABC, abstractmethod
 from dataclasses import dataclass
@@ -11,7 +12,8 @@ from enum import IntEnum
 from functools import partial
 from typing import Protocol
 
-from trizone.cluster.system.kernel import BOOT_CLOCK
+from trizone.cluster.settings import is_loopback
+from trizone.cluster.system.kernel import BOOT_CLOCK, boot_clock_id
 
 
 class Trust(IntEnum):
@@ -34,6 +36,13 @@ class Clock(Protocol):
         """Monotonic seconds. They advance during suspend, but not while a hypervisor pauses the machine.
 
         Leases and timeouts use this clock.
+        """
+        ...
+
+    def machine(self, address: str) -> str:
+        """An id that two processes have in common only if their `boottime` pauses together; empty if that is unknown.
+
+        `address` is where its peers reach this process.
         """
         ...
 
@@ -71,6 +80,10 @@ class SoleClock(ABC):
     def wall(self) -> float:
         """Wall-clock seconds since the Unix epoch."""
 
+    def machine(self, address: str) -> str:  # noqa: ARG002
+        """Unknown."""
+        return ""
+
     def signing_time(self) -> float:
         """The same as `wall`."""
         return self.wall()
@@ -89,6 +102,10 @@ class SystemClock(SoleClock):
 
     boottime = staticmethod(partial(time.clock_gettime, BOOT_CLOCK))  # a request reads it several times
 
+    def machine(self, address: str) -> str:
+        """The boot's id, but only on loopback: virtual machines that were cloned with their memory share that id."""
+        return boot_clock_id() if is_loopback(address) else ""
+
     def wall(self) -> float:
         """Wall-clock seconds since the Unix epoch."""
         return time.time()
@@ -99,6 +116,10 @@ class AdvancingClock(SystemClock):
     """For tests: its wall clock is `offset` seconds ahead of the machine's."""
 
     offset: float = 0.0
+
+    def machine(self, address: str) -> str:
+        """The same in all services on this clock, also where a sandbox hides the boot: they share a process."""
+        return super().machine(address) or f"process {os.getpid()}"
 
     def wall(self) -> float:
         """Wall-clock seconds since the Unix epoch."""

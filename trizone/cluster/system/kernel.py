@@ -14,6 +14,7 @@ BOOT_CLOCK: int = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC_RAW)
 KERNEL_FOLDERS = (Path("/dev"), Path("/proc"))
 """They hold devices and the state of processes, and no files of users."""
 _BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
+_TIME_NAMESPACE = "/proc/self/ns/time"
 
 
 def c_function(name: str) -> Any:
@@ -36,6 +37,19 @@ def kernel_boot_id() -> str:
         return _BOOT_ID.read_text().strip()
     except OSError:
         return boot_session()
+
+
+def boot_clock_id() -> str:
+    """An id of this process's boot clock; empty where a sandbox hides the boot.
+
+    A time namespace has a clock of its own, which stands still between a container's checkpoint and its restore.
+    """
+    if not (boot_id := kernel_boot_id()):
+        return ""
+    try:
+        return f"{boot_id} {os.readlink(_TIME_NAMESPACE)}"
+    except OSError:
+        return boot_id
 
 
 def boot_session() -> str:

@@ -42,6 +42,10 @@ class AgreedClock:
         self._valid_until = float("inf")
         self._stamps_wait_until: float | None = None
 
+    def machine(self, address: str) -> str:
+        """Return the id of the machine's boot clock."""
+        return self._machine.machine(address)
+
     def wall(self) -> float:
         """Return the agreed seconds since the Unix epoch, or the best estimate of them."""
         if (origin := self._origin) is None:

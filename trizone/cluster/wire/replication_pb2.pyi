@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class PeerFrame(_message.Message):
-    __slots__ = ("cluster_id", "from_node", "to_node", "from_incarnation", "to_incarnation", "short_of_space", "vitals", "has_clients", "stamp", "appends", "appended", "votes", "beat", "beat_reply", "roll_call", "blamed", "partners")
+    __slots__ = ("cluster_id", "from_node", "to_node", "from_incarnation", "to_incarnation", "short_of_space", "vitals", "has_clients", "stamp", "appends", "appended", "votes", "beat", "beat_reply", "roll_call", "blamed", "confirm", "confirm_reply", "partners")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     FROM_NODE_FIELD_NUMBER: _ClassVar[int]
     TO_NODE_FIELD_NUMBER: _ClassVar[int]
@@ -25,6 +25,8 @@ class PeerFrame(_message.Message):
     BEAT_REPLY_FIELD_NUMBER: _ClassVar[int]
     ROLL_CALL_FIELD_NUMBER: _ClassVar[int]
     BLAMED_FIELD_NUMBER: _ClassVar[int]
+    CONFIRM_FIELD_NUMBER: _ClassVar[int]
+    CONFIRM_REPLY_FIELD_NUMBER: _ClassVar[int]
     PARTNERS_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     from_node: int
@@ -42,8 +44,10 @@ class PeerFrame(_message.Message):
     beat_reply: BeatReply
     roll_call: bool
     blamed: Blamed
+    confirm: Confirm
+    confirm_reply: Confirm
     partners: Partners
-    def __init__(self, cluster_id: _Optional[str] = ..., from_node: _Optional[int] = ..., to_node: _Optional[int] = ..., from_incarnation: _Optional[int] = ..., to_incarnation: _Optional[int] = ..., short_of_space: _Optional[bool] = ..., vitals: _Optional[_Union[Vitals, _Mapping]] = ..., has_clients: _Optional[bool] = ..., stamp: _Optional[bytes] = ..., appends: _Optional[_Union[AppendBatch, _Mapping]] = ..., appended: _Optional[_Union[AppendBatchReply, _Mapping]] = ..., votes: _Optional[_Union[Votes, _Mapping]] = ..., beat: _Optional[_Union[Beat, _Mapping]] = ..., beat_reply: _Optional[_Union[BeatReply, _Mapping]] = ..., roll_call: _Optional[bool] = ..., blamed: _Optional[_Union[Blamed, _Mapping]] = ..., partners: _Optional[_Union[Partners, _Mapping]] = ...) -> None: ...
+    def __init__(self, cluster_id: _Optional[str] = ..., from_node: _Optional[int] = ..., to_node: _Optional[int] = ..., from_incarnation: _Optional[int] = ..., to_incarnation: _Optional[int] = ..., short_of_space: _Optional[bool] = ..., vitals: _Optional[_Union[Vitals, _Mapping]] = ..., has_clients: _Optional[bool] = ..., stamp: _Optional[bytes] = ..., appends: _Optional[_Union[AppendBatch, _Mapping]] = ..., appended: _Optional[_Union[AppendBatchReply, _Mapping]] = ..., votes: _Optional[_Union[Votes, _Mapping]] = ..., beat: _Optional[_Union[Beat, _Mapping]] = ..., beat_reply: _Optional[_Union[BeatReply, _Mapping]] = ..., roll_call: _Optional[bool] = ..., blamed: _Optional[_Union[Blamed, _Mapping]] = ..., confirm: _Optional[_Union[Confirm, _Mapping]] = ..., confirm_reply: _Optional[_Union[Confirm, _Mapping]] = ..., partners: _Optional[_Union[Partners, _Mapping]] = ...) -> None: ...
 
 class Partners(_message.Message):
     __slots__ = ("partitions", "out")
@@ -298,7 +302,7 @@ class VoteRequest(_message.Message):
     def __init__(self, partition: _Optional[int] = ..., from_replica: _Optional[int] = ..., to_replica: _Optional[int] = ..., epoch: _Optional[int] = ..., last_position: _Optional[int] = ..., last_epoch: _Optional[int] = ..., pre: _Optional[bool] = ..., ordered: _Optional[bool] = ...) -> None: ...
 
 class VoteReply(_message.Message):
-    __slots__ = ("partition", "from_replica", "to_replica", "epoch", "granted", "pre", "lease_left_us", "doubtful")
+    __slots__ = ("partition", "from_replica", "to_replica", "epoch", "granted", "pre", "lease_left_us", "doubtful", "free_of_leases")
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     FROM_REPLICA_FIELD_NUMBER: _ClassVar[int]
     TO_REPLICA_FIELD_NUMBER: _ClassVar[int]
@@ -307,6 +311,7 @@ class VoteReply(_message.Message):
     PRE_FIELD_NUMBER: _ClassVar[int]
     LEASE_LEFT_US_FIELD_NUMBER: _ClassVar[int]
     DOUBTFUL_FIELD_NUMBER: _ClassVar[int]
+    FREE_OF_LEASES_FIELD_NUMBER: _ClassVar[int]
     partition: int
     from_replica: int
     to_replica: int
@@ -315,7 +320,8 @@ class VoteReply(_message.Message):
     pre: bool
     lease_left_us: int
     doubtful: bool
-    def __init__(self, partition: _Optional[int] = ..., from_replica: _Optional[int] = ..., to_replica: _Optional[int] = ..., epoch: _Optional[int] = ..., granted: _Optional[bool] = ..., pre: _Optional[bool] = ..., lease_left_us: _Optional[int] = ..., doubtful: _Optional[bool] = ...) -> None: ...
+    free_of_leases: bool
+    def __init__(self, partition: _Optional[int] = ..., from_replica: _Optional[int] = ..., to_replica: _Optional[int] = ..., epoch: _Optional[int] = ..., granted: _Optional[bool] = ..., pre: _Optional[bool] = ..., lease_left_us: _Optional[int] = ..., doubtful: _Optional[bool] = ..., free_of_leases: _Optional[bool] = ...) -> None: ...
 
 class HandOver(_message.Message):
     __slots__ = ("partition", "from_replica", "to_replica", "epoch")
@@ -330,30 +336,44 @@ class HandOver(_message.Message):
     def __init__(self, partition: _Optional[int] = ..., from_replica: _Optional[int] = ..., to_replica: _Optional[int] = ..., epoch: _Optional[int] = ...) -> None: ...
 
 class Beat(_message.Message):
-    __slots__ = ("sequence", "enrolled", "commits")
+    __slots__ = ("sequence", "enrolled", "commits", "clock")
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     ENROLLED_FIELD_NUMBER: _ClassVar[int]
     COMMITS_FIELD_NUMBER: _ClassVar[int]
+    CLOCK_FIELD_NUMBER: _ClassVar[int]
     sequence: int
     enrolled: bytes
     commits: bytes
-    def __init__(self, sequence: _Optional[int] = ..., enrolled: _Optional[bytes] = ..., commits: _Optional[bytes] = ...) -> None: ...
+    clock: str
+    def __init__(self, sequence: _Optional[int] = ..., enrolled: _Optional[bytes] = ..., commits: _Optional[bytes] = ..., clock: _Optional[str] = ...) -> None: ...
 
 class BeatReply(_message.Message):
-    __slots__ = ("sequence", "unfollowed", "has_spare_cpu", "lease", "catalog_epoch", "catalog_version")
+    __slots__ = ("sequence", "unfollowed", "has_spare_cpu", "lease", "catalog_epoch", "catalog_version", "shares_clock")
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     UNFOLLOWED_FIELD_NUMBER: _ClassVar[int]
     HAS_SPARE_CPU_FIELD_NUMBER: _ClassVar[int]
     LEASE_FIELD_NUMBER: _ClassVar[int]
     CATALOG_EPOCH_FIELD_NUMBER: _ClassVar[int]
     CATALOG_VERSION_FIELD_NUMBER: _ClassVar[int]
+    SHARES_CLOCK_FIELD_NUMBER: _ClassVar[int]
     sequence: int
     unfollowed: bytes
     has_spare_cpu: bool
     lease: float
     catalog_epoch: int
     catalog_version: int
-    def __init__(self, sequence: _Optional[int] = ..., unfollowed: _Optional[bytes] = ..., has_spare_cpu: _Optional[bool] = ..., lease: _Optional[float] = ..., catalog_epoch: _Optional[int] = ..., catalog_version: _Optional[int] = ...) -> None: ...
+    shares_clock: bool
+    def __init__(self, sequence: _Optional[int] = ..., unfollowed: _Optional[bytes] = ..., has_spare_cpu: _Optional[bool] = ..., lease: _Optional[float] = ..., catalog_epoch: _Optional[int] = ..., catalog_version: _Optional[int] = ..., shares_clock: _Optional[bool] = ...) -> None: ...
+
+class Confirm(_message.Message):
+    __slots__ = ("ticket", "beat", "unfollowed")
+    TICKET_FIELD_NUMBER: _ClassVar[int]
+    BEAT_FIELD_NUMBER: _ClassVar[int]
+    UNFOLLOWED_FIELD_NUMBER: _ClassVar[int]
+    ticket: int
+    beat: int
+    unfollowed: bytes
+    def __init__(self, ticket: _Optional[int] = ..., beat: _Optional[int] = ..., unfollowed: _Optional[bytes] = ...) -> None: ...
 
 class SplitRequest(_message.Message):
     __slots__ = ("cluster_id", "to_node", "partition", "replica", "low", "high", "cut", "left", "right", "left_replica", "right_replica")

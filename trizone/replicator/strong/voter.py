@@ -98,6 +98,15 @@ class _BeatContact:
     def confirmed_at(self, peer: int, epoch: int) -> float:  # noqa: ARG002
         return self.followers[peer].confirmed_at
 
+    def promised_at(self) -> float:
+        return self.heard_at
+
+    def confirmed_ticket(self, peer: int, epoch: int) -> int:  # noqa: ARG002
+        return 0
+
+    def shares_clock(self, peer: int) -> bool:  # noqa: ARG002
+        return False
+
     def changed(self, epoch: int, leader: int, leads: bool, now: float) -> None:  # noqa: ARG002
         self.followers = {peer: _Follower() for peer in self.followers}
         self.changed_at = now

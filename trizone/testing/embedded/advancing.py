@@ -109,7 +109,7 @@ async def _leader(services: Services, partition: int) -> tuple[StorageNode, Host
                 continue
             if table is None or hosted.locked:
                 return None
-            if hosted.serving and hosted.may_read():
+            if hosted.serving and hosted.may_begin_read():
                 schema = hosted.partition.applied_schema
                 if not schema:
                     continue

@@ -81,7 +81,7 @@ def _advance(partition: Partition, nodes: Sequence[StorageNode]) -> bool:
         if hosted.replica.role == "leader":
             node.assembly.replication.memberships.look(hosted)
             node.assembly.replication.elections.beat_soon()
-            is_led |= hosted.holds_lease()
+            is_led |= hosted.hears_majority()
         membership = hosted.replica.committed_membership
         # `old_voters` is empty once Raft's joint consensus has ended.
         if len(membership.voters) == len(partition.replicas) and not membership.old_voters:
