@@ -239,11 +239,12 @@ class Gathering:
                     member.perform(member.core.elections.start_election(now))
 
     def _keep_partners(self, core: Replica, now: float) -> None:
-        """Review who is out, and stop waiting for a member if other replicas answer at all addresses."""
+        """Review who is out, and stop waiting for a member that has lost data, or whose address another has taken."""
         member, attester = self._member, self._member.attester
         attester.is_ticking = bool(member.peers) and self._machine.catalog.topology.required_level >= Feature.PARTNERS
         attester.review(core, now)
-        if attester.awaited(now) and not member.awaited_addresses:
+        awaited = attester.awaited(now)
+        if awaited and (awaited <= attester.roll_call.behind or not member.awaited_addresses):
             attester.go_on_without_awaited()
 
     def _look_after(self, core: Replica, now: float) -> None:

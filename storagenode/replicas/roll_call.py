@@ -89,8 +89,8 @@ def go_on_without(parts: NodeParts, nodes: set[int]) -> list[int]:
 
 
 async def _lost_nodes(parts: NodeParts) -> set[int]:
-    """Return the nodes that will never answer: removed ones, and those whose name a live node has taken."""
-    lost = set(parts.topology().former_nodes)
+    """Return the nodes that will never vote: they were removed, have lost data, or a live node has their name."""
+    lost = set(parts.topology().former_nodes) | parts.attester.roll_call.behind
     for address in parts.settings.auto_admins:
         with suppress(TransportError):
             reply = await _call(parts, address, is_waiting=True)

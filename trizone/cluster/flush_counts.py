@@ -25,6 +25,7 @@ from trizone.cluster.partner_file import OutVoters, PartnerFile
 from trizone.cluster.runtime.disk import Disk, File
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.files import read_file
+from trizone.cluster.runtime.waiting import wait_at_most
 from trizone.dynamo.checksum import crc32
 from trizone.replication.roll_call import Heard, RollCall
 
@@ -170,13 +171,14 @@ class Attester:
         self.roll_call.heard_ticks = dict(counts.ticks)
         self.roll_call.ticks = self.roll_call.heard_ticks.pop(0, 0)
         self.out: OutVoters = dict(counts.partners.saved or {})
-        """The voters that are out. Changes are saved within a second."""
+        """The voters that are out. `record_out` changes it."""
         self.has_lost_partners = counts.partners.saved is None and self.roll_call.ticks > 0
         """Whether the start has found no record of who is out, although one precedes the first tick."""
         self.is_ticking = False
         """Whether to count ticks and store who is out. The host sets it once the cluster's feature level allows."""
         self._with_room = with_room
         self._saving = asyncio.Lock()
+        self._has_out_changed = asyncio.Event()
         self.has_heard_votes = False
         """Whether the next flush must save the counts, because it may rest on a vote that its sender could forget."""
         self.mark = partial(counts.mark, owner)
@@ -195,10 +197,12 @@ class Attester:
         return is_accepted
 
     def record_out(self, partition: int, out: frozenset[int]) -> bool:
-        """Have the next `save` store who is out in this partition, and return whether that is a change."""
+        """Store soon who is out in this partition, and return whether that is a change."""
         before = self.out.pop(partition, frozenset())
         if out:
             self.out[partition] = out
+        if out != before:
+            self._has_out_changed.set()
         return out != before
 
     async def save(self, *, ticks_by: int = 0) -> bool:
@@ -235,9 +239,10 @@ class Attester:
             self.has_heard_votes = True
 
     async def run_saving(self) -> None:
-        """Tick and save until cancelled."""
+        """Tick and save until cancelled. A change of who is out is saved at once."""
         while True:
-            await asyncio.sleep(SAVE_SECONDS)
+            await wait_at_most(self._has_out_changed, SAVE_SECONDS)
+            self._has_out_changed.clear()
             await self.save(ticks_by=int(self.is_ticking and bool(self.roll_call.answered)))
 
     async def loss(self) -> str:

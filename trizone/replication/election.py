@@ -82,10 +82,11 @@ class Ballot:
         is_unanimous = self.granted.keys() >= set(membership.replicas())
         return is_majority(membership, self.granted if is_unanimous else self.granted.keys() - self.doubtful)
 
-    def requests(self, candidate: int, membership: Membership, log: Log) -> list[VoteRequest]:
-        """Return the vote requests for the other voters."""
+    def requests(self, candidate: int, membership: Membership, log: Log, out: frozenset[int]) -> list[VoteRequest]:
+        """Return the vote requests for the other voters. The candidate has recorded those in `out` as out."""
+        position, epoch = log.last_position, log.last_epoch
         return [
-            VoteRequest(candidate, voter, self.epoch, log.last_position, log.last_epoch, self.pre, self.ordered)
+            VoteRequest(candidate, voter, self.epoch, position, epoch, self.pre, self.ordered, voter in out)
             for voter in membership.replicas()
             if voter != candidate
         ]

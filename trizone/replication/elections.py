@@ -121,7 +121,7 @@ class Elections:
         if granted:
             self._yield_to(request, now)
         epoch = request.epoch if granted else state.epoch
-        doubtful = granted and self._needs_all(request.sender, now)
+        doubtful = granted and self._doubts(request, now)
         effects.send_at_once.append(
             VoteReply(state.replica, request.sender, epoch, granted, pre=True, doubtful=doubtful)
         )
@@ -144,7 +144,7 @@ class Elections:
             effects.save = HardState(state.epoch, state.vote)
             state.election_deadline = now + state.election_timeout()
         left = self._lease_left(now) if granted else 0.0
-        doubtful = granted and self._needs_all(request.sender, now)
+        doubtful = granted and self._doubts(request, now)
         is_free = granted and self._is_free_of_leases(now)
         effects.send_after_flush.append(
             VoteReply(
@@ -204,7 +204,7 @@ class Elections:
         if state.ballot.won(state.membership):
             self.campaign(now, effects, ordered=False)
         else:
-            effects.send_at_once.extend(state.ballot.requests(state.replica, state.membership, state.log))
+            effects.send_at_once.extend(state.ballot.requests(state.replica, state.membership, state.log, state.out))
 
     def campaign(self, now: float, effects: EffectsBuilder, *, ordered: bool) -> None:
         """Become a candidate in the next epoch, and request votes once the replica's own vote is flushed.
@@ -222,7 +222,9 @@ class Elections:
         if state.ballot.won(state.membership):
             self._become_leader(state.ballot, now, effects)
         else:
-            effects.send_after_flush.extend(state.ballot.requests(state.replica, state.membership, state.log))
+            effects.send_after_flush.extend(
+                state.ballot.requests(state.replica, state.membership, state.log, state.out)
+            )
 
     def tick_leader(self, leading: Leadership, now: float, effects: EffectsBuilder) -> None:
         """Run a leader's timers: end the wait for old leases, and advance a hand-over or step down at its timeout."""
@@ -260,6 +262,17 @@ class Elections:
         if is_campaigning:
             state.ballot = None
             state.election_deadline = state.yields_until
+
+    def _doubts(self, request: VoteRequest, now: float) -> bool:
+        """Return whether the vote for this candidate counts only in a unanimous election.
+
+        If each has recorded the other as out, the longer log has the newer record: that candidate has caught up while
+        this replica was away.
+        """
+        state = self._state
+        is_ahead = (request.last_epoch, request.last_position) > (state.log.last_epoch, state.log.last_position)
+        has_caught_up = request.voter_is_out and is_ahead and request.sender not in state.needed_voters
+        return not has_caught_up and self._needs_all(request.sender, now)
 
     def _needs_all(self, ally: int, now: float) -> bool:
         """Return whether this replica's vote, beside that of `ally`, counts only in a unanimous election."""

@@ -28,7 +28,8 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
 class VoteRequest:
     """Raft's RequestVote, or a pre-vote request if `pre` is set.
 
-    `ordered`: the leader is handing over to the sender.
+    `ordered`: the leader is handing over to the sender. `voter_is_out`: the sender has recorded that the receiver may
+    lack acknowledged writes (`partners.py`).
     """
 
     sender: int
@@ -38,6 +39,7 @@ class VoteRequest:
     last_epoch: int
     pre: bool = False
     ordered: bool = False
+    voter_is_out: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -56,6 +56,8 @@ class RollCall:
         """Called when a peer knows of more ticks. `ticks` then continues from those."""
         self.answered: set[int] = set()
         """The peers that have compared this run with what they knew."""
+        self.behind: set[int] = set()
+        """The peers whose last message has shown that they have lost data, so that nobody need wait for them."""
         self.is_waiting = False
         """Whether `admits` requires the peers' answers. The host sets it for `wait_s` after a start."""
         self.wait_s = WAIT_SECONDS
@@ -92,8 +94,12 @@ class RollCall:
             return False
         self._compare(own_run, own_flushes, peer)
         known_run, known = self.heard.get(peer, _NOTHING)
-        if self.has_forgotten or (run != known_run and _began_behind(run, at_start, known_run, known)):
+        if self.has_forgotten:
             return False
+        if run != known_run and _began_behind(run, at_start, known_run, known):
+            self.behind.add(peer)
+            return False
+        self.behind.discard(peer)
         self._compare_ticks(counts)
         if is_new:
             if peer in self._accepted:
@@ -106,7 +112,8 @@ class RollCall:
         return True
 
     def hear_ticks(self, peer: int, counts: bytes) -> None:
-        """Remember the ticks in flush counts that `hear` has accepted. Once a second is enough."""
+        """Remember and compare the ticks in counts that `hear` has accepted, which compares only a run's first."""
+        self._compare_ticks(counts)
         if len(counts) >= _WITH_TICKS.size:
             *_, ticks, _ = _WITH_TICKS.unpack_from(counts)
             if ticks > self.heard_ticks.get(peer, 0):

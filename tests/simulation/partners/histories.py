@@ -52,11 +52,14 @@ class Step(NamedTuple):
         return f"+{self.returns}({'frame' if step is None else f'{"late" if is_late else "copy"} {step}'})"
 
 
+HEALTHY = (Step(),)
+
+
 def name_of(history):
     return " ".join(map(str, history[1:]))
 
 
-def histories(events, history=(Step(),), running=(frozenset(NODES),)):
+def histories(events, history=HEALTHY, running=(frozenset(NODES),)):
     """Yield each history of at most so many events that ends with a return, and is not the start of another.
 
     Step 0 is the healthy cluster. Of two histories that differ only by swapping B and C, one is left out.

@@ -79,32 +79,15 @@ class TestMutants(MutantTests):
     mutants = MUTANTS
 
 
-def test_an_endless_wait_also_covers_a_rollback_that_nobody_saw():
-    run_case(1, Case(holder_returns_after=60.0, writes=1), roll_call_seconds=inf)
-
-
-@pytest.mark.rotating
-def test_an_endless_wait_ends_for_a_peer_whose_disk_was_replaced():
-    async def story(world):
-        await world.start()
-        await world.write(5)
-        await asyncio.gather(*(node.crash() for node in world.cluster.nodes))
-        world.cluster.nodes[0].lose_disk()
-        world.cluster.start()
-        await asyncio.sleep(30)
-        await world.settle()
-        await world.check_items()
-
-    run(12, story, roll_call_seconds=inf, **SMALL_STORES)
-
-
 @pytest.mark.rotating
 @pytest.mark.parametrize("drains", [(True,), (True, False)])
-def test_an_endless_wait_ends_for_a_replaced_node_whose_record_has_changed_since(drains):
+def test_the_wait_ends_for_a_replaced_partner_whose_record_has_changed_since(drains):
     async def story(world):
         await world.start()
         await world.write(5)
-        replaced, waiting, _ = world.cluster.nodes
+        replaced, waiting, third = world.cluster.nodes
+        await third.crash()
+        await asyncio.sleep(2 * SAVED_SECONDS)
         old = replaced.node.identity.node
         await asyncio.gather(replaced.crash(), waiting.crash())
         replaced.lose_disk()
@@ -113,13 +96,11 @@ def test_an_endless_wait_ends_for_a_replaced_node_whose_record_has_changed_since
         for draining in drains:
             await world.cluster.auto_admin.service._control.change(partial(with_draining, node=old, draining=draining))
         waiting.start()
-        assert await until(lambda: waiting.hosted_all(), 5)
-        roll_call = waiting.node.parts.attester.roll_call
-        assert await until(lambda: old in roll_call.answered, 10)
-        await asyncio.sleep(20)
+        third.start()
+        assert await until(lambda: waiting.leads or third.leads, 10)
         assert await world.put(40)
 
-    run(12, story, roll_call_seconds=inf, **SMALL_STORES)
+    run(12, story, **SMALL_STORES)
 
 
 @pytest.mark.rotating_repeats

@@ -289,6 +289,7 @@ def vote_request_to_wire(partition: int, message: VoteRequest) -> replication_pb
         last_epoch=message.last_epoch,
         pre=message.pre,
         ordered=message.ordered,
+        voter_is_out=message.voter_is_out,
     )
 
 
@@ -302,6 +303,7 @@ def vote_request_from_wire(message: replication_pb2.VoteRequest) -> VoteRequest:
         message.last_epoch,
         message.pre,
         message.ordered,
+        message.voter_is_out,
     )
 
 

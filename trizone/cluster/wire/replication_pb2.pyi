@@ -282,7 +282,7 @@ class Votes(_message.Message):
     def __init__(self, requests: _Optional[_Iterable[_Union[VoteRequest, _Mapping]]] = ..., replies: _Optional[_Iterable[_Union[VoteReply, _Mapping]]] = ..., hand_overs: _Optional[_Iterable[_Union[HandOver, _Mapping]]] = ...) -> None: ...
 
 class VoteRequest(_message.Message):
-    __slots__ = ("partition", "from_replica", "to_replica", "epoch", "last_position", "last_epoch", "pre", "ordered")
+    __slots__ = ("partition", "from_replica", "to_replica", "epoch", "last_position", "last_epoch", "pre", "ordered", "voter_is_out")
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     FROM_REPLICA_FIELD_NUMBER: _ClassVar[int]
     TO_REPLICA_FIELD_NUMBER: _ClassVar[int]
@@ -291,6 +291,7 @@ class VoteRequest(_message.Message):
     LAST_EPOCH_FIELD_NUMBER: _ClassVar[int]
     PRE_FIELD_NUMBER: _ClassVar[int]
     ORDERED_FIELD_NUMBER: _ClassVar[int]
+    VOTER_IS_OUT_FIELD_NUMBER: _ClassVar[int]
     partition: int
     from_replica: int
     to_replica: int
@@ -299,7 +300,8 @@ class VoteRequest(_message.Message):
     last_epoch: int
     pre: bool
     ordered: bool
-    def __init__(self, partition: _Optional[int] = ..., from_replica: _Optional[int] = ..., to_replica: _Optional[int] = ..., epoch: _Optional[int] = ..., last_position: _Optional[int] = ..., last_epoch: _Optional[int] = ..., pre: _Optional[bool] = ..., ordered: _Optional[bool] = ...) -> None: ...
+    voter_is_out: bool
+    def __init__(self, partition: _Optional[int] = ..., from_replica: _Optional[int] = ..., to_replica: _Optional[int] = ..., epoch: _Optional[int] = ..., last_position: _Optional[int] = ..., last_epoch: _Optional[int] = ..., pre: _Optional[bool] = ..., ordered: _Optional[bool] = ..., voter_is_out: _Optional[bool] = ...) -> None: ...
 
 class VoteReply(_message.Message):
     __slots__ = ("partition", "from_replica", "to_replica", "epoch", "granted", "pre", "lease_left_us", "doubtful", "free_of_leases")

@@ -76,7 +76,7 @@ def test_messages_between_replicas() -> None:
 
     for reply in (AppendReply(2, 1, 3, True, 8), AppendReply(2, 1, 3, False, 4, 2)):
         assert convert.append_reply_from_wire(convert.append_reply_to_wire(9, reply)) == reply
-    for request in (VoteRequest(1, 2, 3, 4, 5), VoteRequest(1, 2, 3, 4, 5, pre=True, ordered=True)):
+    for request in (VoteRequest(1, 2, 3, 4, 5), VoteRequest(1, 2, 3, 4, 5, True, True, voter_is_out=True)):
         assert convert.vote_request_from_wire(convert.vote_request_to_wire(9, request)) == request
     order = HandOver(1, 2, 3)
     assert convert.hand_over_from_wire(convert.hand_over_to_wire(9, order)) == order
