@@ -36,7 +36,8 @@ def revive(nodes: Iterable[Path], auto_admins: Iterable[Path]) -> list[str]:
             if name in revived:
                 own.lift_verdict(flushes=attested[own.owner][1])
             if own.owner:
-                own.save({peer: _trusted(heard, attested.get(peer, heard)) for peer, heard in own.heard.items()})
+                trusted = {peer: _trusted(heard, attested.get(peer, heard)) for peer, heard in own.heard.items()}
+                own.save(trusted, own.ticks)
     return revived
 
 
