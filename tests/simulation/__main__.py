@@ -30,11 +30,12 @@ from tests.simulation.scenarios.encryption import draw_encryption, run_encryptio
 from tests.simulation.scenarios.lazy import draw_lazy, run_lazy
 from tests.simulation.scenarios.loads import draw_loads, run_loads
 from tests.simulation.scenarios.overload import draw_overload, run_overload
+from tests.simulation.scenarios.pauses import draw_pauses, run_pauses
 from tests.simulation.scenarios.regions import RegionsPlan, run_regions
 from tests.simulation.scenarios.scale import draw_scale, run_scale
 from tests.simulation.scenarios.scenario import Outcome, Tally
 from tests.simulation.scenarios.splits import draw_plan, run_splits
-from tests.simulation.scenarios.storm import Plan, run_storm
+from tests.simulation.scenarios.storm import draw_storm, run_storm
 from tests.simulation.scenarios.strong import draw_strong, run_strong
 from tests.simulation.scenarios.triggers import draw_triggers, run_triggers
 from tests.simulation.scenarios.vectors import draw_vectors, run_vectors
@@ -46,7 +47,8 @@ from tests.simulation.swarm.scenario import run_swarm
 from tests.support.scratch import scratch_space
 
 SCENARIOS = {
-    "storm": (lambda _: Plan(), run_storm),
+    "storm": (draw_storm, run_storm),
+    "pauses": (draw_pauses, run_pauses),
     "regions": (lambda _: RegionsPlan(), run_regions),
     "disaster": (draw_disaster, run_disaster),
     "healing": (draw_healing, run_healing),
@@ -81,7 +83,8 @@ def main() -> int:
         "--scenario",
         choices=tuple(SCENARIOS),
         default="storm",
-        help="one cluster, several, a strong table, many splits, overload, triggers, backups, loads, keys, vectors, "
+        help="one cluster, paused machines, several clusters, a strong table, many splits, overload, triggers, "
+        "backups, loads, keys, vectors, "
         "size, lazy partitions, wrong clocks, short storms that aim at recovery, clones and moves, sick nodes, "
         "failing links, cold pages, distant zones, a table that fills the disks, "
         "backups under faults, or absent and restored regions",

@@ -4,7 +4,7 @@ SEEDS=1` plays it again, and one that was not known yet is to join tests/simulat
 import pytest
 
 from tests.simulation.harness.seeds import STORM_FAILED, for_seed, fresh_seeds
-from tests.simulation.scenarios.storm import Plan, run_storm
+from tests.simulation.scenarios.storm import Plan, draw_storm, run_storm
 from tests.support.tiers import tiered
 
 SEEDS = tiered([STORM_FAILED[-1], *fresh_seeds(1)], slow=STORM_FAILED[-5:], soak=STORM_FAILED)
@@ -15,7 +15,7 @@ SHORT = Plan(seconds=10, pause=(0.1, 0.8))
 @pytest.mark.rotating_repeats
 @pytest.mark.parametrize("seed", SEEDS)
 def test_nothing_promised_is_broken(seed: int) -> None:
-    outcome = run_storm(seed, for_seed(Plan(), seed))
+    outcome = run_storm(seed, for_seed(draw_storm(seed), seed))
     assert not outcome.violations, outcome.report()
     assert outcome.tally.faults.total() >= 20
     assert outcome.tally.answered >= 50

@@ -7,7 +7,7 @@ from functools import partial
 from random import Random
 from typing import Any, Final
 
-from tests.simulation.faults import disks, keys, members, partitions, readers
+from tests.simulation.faults import disks, keys, members, partitions, pauses, readers
 from tests.simulation.harness.client import SimulatedClient
 from tests.simulation.harness.cluster import Member, NodeMember, SimulatedCluster
 from trizone.cluster.wire import admin_pb2
@@ -127,7 +127,7 @@ class Storm:
             "hand over": self._hand_over,
             "lost clients": self._lost_clients,
         }
-        for kinds in (disks.KINDS, keys.KINDS, members.KINDS, partitions.KINDS, readers.KINDS):
+        for kinds in (disks.KINDS, keys.KINDS, members.KINDS, partitions.KINDS, pauses.KINDS, readers.KINDS):
             self.add_kinds(kinds)
 
     def add_kinds(self, kinds: Mapping[str, Fault]) -> None:
@@ -176,6 +176,7 @@ class Storm:
         for client in self._clients:
             client.loss = 0.0
         for member in self.cluster.members:
+            member.wake()
             if member.process is not None:
                 member.process.resume()
         for node in self.cluster.nodes:

@@ -81,6 +81,7 @@ class Member(ABC):
         self._cluster = cluster
         self._random = cluster.random(name)
         self._transport: SimulatedTransport | None = None
+        self._wake_process: Callable[[], None] | None = None
         self.clock = SimulatedClock(
             skew=self._random.uniform(-SKEW_MAX, SKEW_MAX),
             drift=self._random.uniform(-DRIFT_MAX, DRIFT_MAX),
@@ -99,6 +100,26 @@ class Member(ABC):
     def down(self) -> bool:
         """Whether a life may begin."""
         return self.process is None and not self.dying
+
+    @property
+    def is_paused(self) -> bool:
+        """Whether the machine stands still, with its clocks."""
+        return self._wake_process is not None
+
+    def pause(self) -> None:
+        """Stop the process, its timers and the machine's clocks, until `wake` or a crash. Only a life can be paused."""
+        if self.process is not None and not self.is_paused:
+            self._cluster.trace.note(f"{self.name} is paused")
+            self.clock.pause()
+            self._wake_process = asyncio.get_running_loop().pause(self.process)
+
+    def wake(self) -> None:
+        """End a pause, if there is one."""
+        wake_process, self._wake_process = self._wake_process, None
+        if wake_process is not None:
+            self._cluster.trace.note(f"{self.name} wakes")
+            self.clock.wake()
+            wake_process()
 
     def start(self) -> None:
         """Begin a life."""
@@ -121,6 +142,7 @@ class Member(ABC):
         process = self.process
         if process is None:
             return
+        self.wake()
         self.process, self.dying = None, True
         self._cluster.trace.note(f"{self.name} {'loses power' if power_lost else 'is killed'}")
         assert self._transport is not None

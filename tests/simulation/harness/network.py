@@ -9,9 +9,10 @@ keepalive does. A killed process's kernel, in contrast, tells the other end.
 import asyncio
 import contextlib
 from collections import deque
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator
 from contextvars import Context
 from dataclasses import dataclass, field
+from functools import partial
 from random import Random
 from typing import Any
 
@@ -76,6 +77,7 @@ class SimulatedNetwork:
         """In which the network itself acts: it is nobody's process."""
         self._slow: dict[str, float] = {}
         self._slow_links: dict[tuple[str, str], float] = {}
+        self._held: dict[tuple[str, str], list[Callable[[], object]]] = {}  # by link: the deliveries that wait
         self._listening: dict[str, SimulatedServer] = {}
         self._next_port = 1000
 
@@ -102,6 +104,30 @@ class SimulatedNetwork:
         self.weather = Weather()
         self._slow.clear()
         self._slow_links.clear()
+        self.release(list(self._held))
+
+    def hold(self, links: Iterable[tuple[str, str]]) -> None:
+        """Keep what is about to arrive over these links until `release`, as TCP does by retransmitting it."""
+        for link in links:
+            self._held.setdefault(link, [])
+
+    def release(self, links: Iterable[tuple[str, str]]) -> None:
+        """Deliver what has waited on these links, in order."""
+        for link in links:
+            for deliver in self._held.pop(link, ()):
+                self.context.copy().run(deliver)
+
+    def holds_back(self, source: str, target: str, deliver: Callable[..., object], *arguments: object) -> bool:
+        """Return whether the link is held. If so, call `deliver` once it no longer is."""
+        if (waiting := self._held.get((source, target))) is None:
+            return False
+        waiting.append(partial(deliver, *arguments))
+        return True
+
+    async def until_released(self, source: str, target: str) -> None:
+        """Wait while the link is held."""
+        if self._held and self.holds_back(source, target, (released := asyncio.Event()).set):
+            await released.wait()
 
     def is_cut(self, source: str, target: str) -> bool:
         """Whether what `source` sends to `target` vanishes."""
@@ -262,6 +288,8 @@ class SimulatedStream:
         return self.other._lost_something and not self._network.is_cut(self._there, self._here)
 
     def _take(self, message: bytes) -> None:
+        if self._network.holds_back(self._there, self._here, self._take, message):
+            return
         if self._network.is_cut(self._there, self._here):
             self._network.lost += 1
             self.other._lose()
@@ -312,7 +340,11 @@ class SimulatedStream:
         else:
             # Never before what was already on the way.
             soonest = asyncio.get_running_loop().time() + network.delay(self._here, self._there)
-            network.later(max(soonest, self._free_at), self.other.break_here)
+            network.later(max(soonest, self._free_at), self.other._take_end)
+
+    def _take_end(self) -> None:
+        if not self._network.holds_back(self._there, self._here, self._take_end):
+            self.break_here()
 
     def break_here(self) -> None:
         """This end learns that the stream is over."""
@@ -491,6 +523,7 @@ class SimulatedTransport:
             await asyncio.sleep(CONNECT_SECONDS)
             raise TransportError(f"{target} cannot be reached")
         await asyncio.sleep(delay_s + network.transfer_s(source, target, len(message)))
+        await network.until_released(source, target)
         if breaks:
             raise TransportError(f"the connection to {target} broke")
         if self._dead:

@@ -2,6 +2,7 @@
 
 import os
 import subprocess
+from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final
 
@@ -51,6 +52,15 @@ SWARM_FAILED: Final = (
 _FAILED_PLAIN: Final = frozenset((*STORM_FAILED[: STORM_FAILED.index(27476439204) + 1], 37))
 """These failed before there was encryption, and keep their runs."""
 
+_FAILED_UNPAUSED: Final = frozenset(
+    (
+        *STORM_FAILED[: STORM_FAILED.index(1230022) + 1],
+        *STRONG_FAILED[: STRONG_FAILED.index(920062) + 1],
+        *SWARM_FAILED[: SWARM_FAILED.index(266336131301) + 1],
+    )
+)
+"""These failed in storms that paused no machine, and keep their faults."""
+
 _SEED_VARIABLE: Final = "TRIZONE_FRESH_SEED"
 _FRESH_FROM: Final = 1_000_000
 
@@ -58,6 +68,14 @@ _FRESH_FROM: Final = 1_000_000
 def for_seed[Plan](plan: Plan, seed: int) -> Plan:
     """The plan, with encryption for half of the seeds: the odd ones."""
     return replace(plan, encrypted=True) if seed % 2 and seed not in _FAILED_PLAIN else plan
+
+
+def with_pauses(weights: Mapping[str, float], seed: int, share: float = 0.1) -> Mapping[str, float]:
+    """Return the weights of faults, with pauses of whole machines added as this share of them."""
+    if seed in _FAILED_UNPAUSED:
+        return weights
+    added = sum(weights.values()) * share / (1 - share)
+    return {**weights, "paused server": 0.75 * added, "paused machine": 0.25 * added}
 
 
 def fresh_seeds(count: int) -> range:

@@ -12,8 +12,10 @@ from random import Random
 from tests.simulation.checkers.bank import all_items, marks_left
 from tests.simulation.checkers.replicas import until_converged
 from tests.simulation.checkers.serializability import violations
+from tests.simulation.faults.storm import DEFAULT_WEIGHTS
 from tests.simulation.harness.client import SimulatedClient
 from tests.simulation.harness.cluster import SimulatedCluster
+from tests.simulation.harness.seeds import with_pauses
 from tests.simulation.harness.shape import Shape, draw_shape
 from tests.simulation.harness.trace import Trace
 from tests.simulation.scenarios.scenario import (
@@ -65,6 +67,11 @@ class Outcome:
             f"{self.tally.faults.total()} faults"
         )
         return "\n".join([head, *self.violations])
+
+
+def draw_bank(seed: int) -> Plan:
+    """Return the plan of a seed, which has every kind of fault."""
+    return Plan(seconds=20, weights=with_pauses(DEFAULT_WEIGHTS, seed, share=0.2))
 
 
 def run_bank(seed: int, plan: Plan | None = None) -> Outcome:

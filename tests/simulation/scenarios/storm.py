@@ -21,8 +21,9 @@ from tests.simulation.checkers.replicas import (
     until_converged,
 )
 from tests.simulation.checkers.streams import expected_changes, wrong_streams
-from tests.simulation.faults.storm import JUMP_MAX
+from tests.simulation.faults.storm import DEFAULT_WEIGHTS, JUMP_MAX
 from tests.simulation.harness.client import SimulatedClient
+from tests.simulation.harness.seeds import with_pauses
 from tests.simulation.harness.shape import Shape, draw_shape
 from tests.simulation.scenarios.scenario import (
     SERVES_AGAIN_SECONDS,
@@ -86,6 +87,11 @@ class Plan(StormPlan):
     pause: tuple[float, float] = (0.1, 0.9)
     shape: Shape | None = None
     features: Features | None = None
+
+
+def draw_storm(seed: int) -> Plan:
+    """Return the plan of a seed, which has every kind of fault."""
+    return Plan(weights=with_pauses(DEFAULT_WEIGHTS, seed))
 
 
 def run_storm(seed: int, plan: Plan | None = None) -> Outcome:

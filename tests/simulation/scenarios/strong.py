@@ -24,6 +24,7 @@ from tests.simulation.harness.agreed_log import AgreedLog, watching
 from tests.simulation.harness.client import SimulatedClient
 from tests.simulation.harness.noticed import noticed_errors
 from tests.simulation.harness.region_cluster import RegionCluster, RegionsNetwork
+from tests.simulation.harness.seeds import with_pauses
 from tests.simulation.harness.shape import SEGMENT_BYTES, Shape
 from tests.simulation.harness.trace import Trace
 from tests.simulation.scenarios.regions import REGIONS
@@ -80,6 +81,7 @@ class StrongPlan:
 def draw_strong(seed: int) -> StrongPlan:
     random = Random(f"{seed}/strong")
     plan = StrongPlan(
+        within=with_pauses(WITHIN, seed, share=0.3),
         witness=random.random() < 0.5,
         replicators=random.choice((1, 2, 2)),
         indexed=random.random() < 0.3,

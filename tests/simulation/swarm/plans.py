@@ -7,7 +7,7 @@ from typing import Final
 from tests.simulation.faults import keys
 from tests.simulation.faults.sickness import SICKNESSES
 from tests.simulation.faults.storm import DEFAULT_WEIGHTS
-from tests.simulation.harness.seeds import SWARM_FAILED
+from tests.simulation.harness.seeds import SWARM_FAILED, with_pauses
 from tests.simulation.harness.shape import Shape
 from tests.simulation.scenarios.storm import Features, Plan
 from tests.simulation.swarm.thresholds import LOWERED
@@ -35,6 +35,8 @@ ENCRYPTING_S: Final = 2.0
 OF_AUTO_ADMIN: Final = ("full or failing auto-admin", "full or failing auto-admin", "wiped auto-admin")
 SICK_SHARE: Final = 0.3
 """Of the seeds, those whose lasting fault is a sick node."""
+PAUSED_SHARE: Final = 0.3
+"""Of the seeds, those that also pause machines."""
 _KEEP_THEIR_FAULT: Final = SWARM_FAILED[: SWARM_FAILED.index(20353) + 1]
 """These failed beside dead nodes or wrong clocks."""
 
@@ -85,6 +87,8 @@ def draw_swarm(seed: int) -> SwarmPlan:
         other_tables=random.random() < 0.15,
         log_replicas=log_replicas,
     )
+    if Random(f"{seed}/pauses").random() < PAUSED_SHARE:
+        plan = replace(plan, weights=with_pauses(plan.weights, seed, share=0.3))
     seconds = plan.seconds + (ENCRYPTING_S if plan.plain_seconds else 0)
     plan = replace(plan, seconds=seconds, focus=random.choice(["", *_focuses(plan)]))
     if random.random() < SICK_SHARE and seed not in _KEEP_THEIR_FAULT:

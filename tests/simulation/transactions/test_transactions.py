@@ -11,8 +11,8 @@ from tests.simulation.checkers.bank import all_items, marks_left
 from tests.simulation.checkers.replicas import converged, describe, unequal_replicas
 from tests.simulation.harness.client import SimulatedClient
 from tests.simulation.harness.cluster import Member, SimulatedCluster
-from tests.simulation.mutants.transactions import MUTANTS, USUAL
-from tests.simulation.scenarios.bank import FREE_SECONDS, Plan, run_bank, start
+from tests.simulation.mutants.transactions import MUTANTS
+from tests.simulation.scenarios.bank import FREE_SECONDS, draw_bank, run_bank, start
 from tests.simulation.workloads.bank import ACCOUNTS, RECEIPTS
 from tests.support.mutants.suites import MutantTests
 from tests.support.simulated.virtual_loop import run_virtual
@@ -31,7 +31,7 @@ STEPS = 24
 @pytest.mark.parametrize("seed", tiered([1], slow=[2], soak=range(3, 6)))
 def test_money_neither_comes_up_nor_gets_lost(seed: int) -> None:
     """Nor is anything else wrong that transactions of all kinds can show."""
-    outcome = run_bank(seed, Plan(seconds=20))
+    outcome = run_bank(seed, draw_bank(seed))
     assert not outcome.violations, outcome.report()
     assert outcome.transfers[True] >= 20
     assert outcome.looks >= 5
@@ -44,7 +44,7 @@ class TestMutants(MutantTests):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("plan", MUTANTS.plans(except_for=[USUAL]))
+@pytest.mark.parametrize("plan", MUTANTS.plans())
 def test_without_its_mutant_a_plan_finds_nothing(plan):
     outcome = run_bank(1, plan)
     assert not outcome.violations, outcome.report()

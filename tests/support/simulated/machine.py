@@ -33,6 +33,9 @@ class SimulatedClock(SoleClock):
         self.machine_id = ""
         self._drift = drift
         self._boot_offset = boot_offset
+        self.paused_s = 0.0
+        """How long all pauses that have ended took."""
+        self._paused_at: float | None = None
 
     def boottime(self) -> float:
         """Virtual seconds since the machine started, as its own oscillator counts them."""
@@ -51,8 +54,19 @@ class SimulatedClock(SoleClock):
         self.skew += seconds
         self._boot_offset += seconds
 
+    def pause(self) -> None:
+        """Stop both clocks, as a hypervisor does."""
+        self._paused_at = asyncio.get_running_loop().time()
+
+    def wake(self) -> None:
+        """Let both clocks go on from where `pause` has stopped them."""
+        assert self._paused_at is not None
+        self.paused_s += asyncio.get_running_loop().time() - self._paused_at
+        self._paused_at = None
+
     def _elapsed(self) -> float:
-        return asyncio.get_running_loop().time() * (1 + self._drift)
+        now = asyncio.get_running_loop().time() if self._paused_at is None else self._paused_at
+        return (now - self.paused_s) * (1 + self._drift)
 
 
 class Slowness:

@@ -25,6 +25,8 @@ class Process:
         self.dead = False
         self.runs = True
         """Whether its callbacks are to be run."""
+        self.is_paused = False
+        """Whether its whole machine stands still (`VirtualLoop.pause`), so that no signal can resume it."""
         self.dying = False
         self.backlog: deque[asyncio.Handle] | None = None
         """While it works: the callbacks that wait for that to end."""
@@ -71,6 +73,8 @@ class Process:
 
     def resume(self) -> None:
         """SIGCONT: what became due meanwhile runs now."""
+        if self.is_paused:
+            return
         self.runs = not self.dead
         held, self._held = self._held, []
         loop = asyncio.get_running_loop()

@@ -6,7 +6,7 @@ import selectors
 from collections import deque
 from collections.abc import Callable, Coroutine, Mapping
 from contextvars import Context
-from heapq import heappop, heappush
+from heapq import heapify, heappop, heappush
 from itertools import count
 from typing import Any
 
@@ -81,6 +81,23 @@ class VirtualLoop(asyncio.SelectorEventLoop):
         timer = asyncio.TimerHandle(when, callback, arguments, self, context)
         heappush(self._timers, (when, next(self._numbers), timer))
         return timer
+
+    def pause(self, process: Process) -> Callable[[], None]:
+        """Stop a process together with its timers. Return the function that lets both go on."""
+        began, timers = self._now, self._timers
+        own = sorted(each for each in timers if process_in(each[2]._context) is process)
+        timers[:] = [each for each in timers if process_in(each[2]._context) is not process]
+        heapify(timers)
+        process.is_paused = True
+        process.stop()
+
+        def wake() -> None:
+            for when, number, timer in own:
+                heappush(timers, (when + self._now - began, number, timer))
+            process.is_paused = False
+            process.resume()
+
+        return wake
 
     def _run_once(self) -> None:
         ready, timers = self._ready, self._timers
