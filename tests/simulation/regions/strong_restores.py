@@ -88,11 +88,12 @@ async def begin(regions, names="a", witness=None):
     return {name: disks_of(cluster) for name, cluster in regions.clusters.items()}
 
 
-async def restore(regions, copies, *names, keeps_replicator=False):
+async def restore(regions, copies, *names, keeps_replicator=False, keeps_router=False):
     for name in names:
         cluster = regions.clusters[name]
+        kept = [*(cluster.replicators if keeps_replicator else ()), *(cluster.routers if keeps_router else ())]
         for member in cluster.members:
-            if not (keeps_replicator and member in cluster.replicators):
+            if member not in kept:
                 await member.crash()
         put_disks(cluster, copies[name])
         cluster.start()
@@ -154,8 +155,12 @@ def cut_between(regions, *names):
     regions.network.weather.cut -= links
 
 
-async def restore_during(regions, copies, kind, request):
-    """Restore WEST's nodes just before its replicator, which notices nothing, sends them a call for the request."""
+async def restore_during(regions, copies, kind, request, *, is_paused=False):
+    """Restore WEST's nodes just before its replicator, which notices nothing, sends them a call for the request.
+
+    With `is_paused`, the replicator's clock shows afterwards that no time has passed.
+    """
+    clock = regions.clusters[WEST].replicators[0].clock
     call_all, is_held, is_restored, is_sent = Executor.call_all, asyncio.Event(), asyncio.Event(), asyncio.Event()
     renew, flush = JournalOwnership.renew, JournalStore.flush
 
@@ -163,8 +168,11 @@ async def restore_during(regions, copies, kind, request):
         if is_held.is_set() or not (is_in(WEST) and calls and isinstance(calls[0].operation, kind)):
             return await call_all(executor, calls)
         is_held.set()
+        began = clock.boottime()
         await is_restored.wait()
         results = await call_all(executor, calls)
+        if is_paused:
+            clock.suspend(began - clock.boottime())
         asyncio.get_running_loop().call_later(1.0, is_sent.set)
         return results
 
@@ -184,7 +192,7 @@ async def restore_during(regions, copies, kind, request):
         answer = asyncio.ensure_future(request)
         await is_held.wait()
         await asyncio.sleep(1)
-        await restore(regions, copies, WEST, keeps_replicator=True)
+        await restore(regions, copies, WEST, keeps_replicator=True, keeps_router=True)  # or the request would end
         is_restored.set()
         await is_sent.wait()
         await answer
@@ -339,15 +347,25 @@ async def the_leader_trims_what_it_is_reading_for_a_restored_region(regions):
 # --- calls that are under way during the restore ---
 
 
-@story()
-async def a_write_is_evaluated_on_the_restored_table(regions):
+async def evaluate_on_the_restored_table(regions, *, is_paused):
     copies = await begin(regions)
     await write(regions, "a", WEST, "new")
     key = {"id": {"S": "a"}}
     update = {"TableName": TABLE, "Key": key, "UpdateExpression": "SET mark = id"}
-    await restore_during(regions, copies, storage_pb2.Evaluate, regions.clients[WEST].call_once("UpdateItem", update))
+    request = regions.clients[WEST].call_once("UpdateItem", update)
+    await restore_during(regions, copies, storage_pb2.Evaluate, request, is_paused=is_paused)
     item = (await regions.call(EAST, "GetItem", Key=key, ConsistentRead=True))["Item"]
     assert item["text"] == {"S": "new"}, "the restored region has undone a write"
+
+
+@story()
+async def a_write_is_evaluated_on_the_restored_table(regions):
+    await evaluate_on_the_restored_table(regions, is_paused=False)
+
+
+@story()
+async def a_paused_owner_evaluates_a_write_on_the_restored_table(regions):
+    await evaluate_on_the_restored_table(regions, is_paused=True)
 
 
 @story()

@@ -141,6 +141,12 @@ MUTANTS.add(
     edited(JournalWriter, "_round", "await self._log.store.confirm()", "pass"),
 )
 MUTANTS.add(
+    "trust the clock of another machine than the nodes'",
+    stories.a_paused_owner_evaluates_a_write_on_the_restored_table,
+    "has undone a write",
+    edited(JournalStore, "confirm", "self._shares_clock and ", ""),
+)
+MUTANTS.add(
     "dissolve before the refill",
     stories.a_refill_says_what_it_needs_and_delays_dissolving,
     STALLS,
