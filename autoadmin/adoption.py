@@ -1,8 +1,8 @@
 """Recovers a lost or outdated catalog from the copies that storage nodes hold.
 
 Copies come only from auto-admin, so a node whose copy has changes that the catalog lacks, a *rival*, shows that
-auto-admin has lost them. Only a leader with a valid lease may conclude this, because a deposed leader also sees newer
-copies. Adoption is an ordinary catalog change, so exactly one copy wins.
+auto-admin has lost them. Only a leader that hears a majority concludes this, because a deposed one also sees newer
+copies. Adoption is an ordinary catalog change, so a deposed leader cannot commit it, and exactly one copy wins.
 
 Invariants:
 - A rival gets no catalog, so it keeps its copy until that is adopted or an operator gives it up.
@@ -43,8 +43,7 @@ _log = logging.getLogger(__name__)
 class Adoption:
     """Watches for copies newer than the catalog, and adopts the newest.
 
-    `control.view` has the nodes' reports. `control.newest` says whether this member leads with a valid lease. Catalogs
-    are compared by `at`, their (epoch, version).
+    `control.view` has the nodes' reports. Catalogs are compared by `at`, their (epoch, version).
     """
 
     def __init__(self, control: Control, transport: Transport) -> None:
@@ -123,7 +122,7 @@ class Adoption:
     def check(self) -> None:
         """Raise unless the catalog may change: NotLeader if this member may have been replaced, else ApiError."""
         if self.needed:
-            if not self._control.newest:
+            if not self._control.hears_majority:
                 raise NotLeader
             raise internal(NOT_ADOPTED)
 
@@ -157,7 +156,7 @@ class Adoption:
 
     async def consider(self) -> None:
         """Adopt a copy if one is needed and all awaited nodes have reported. Called after each report."""
-        if self._turn.locked() or not self._rivals or not self._control.newest:
+        if self._turn.locked() or not self._rivals or not self._control.hears_majority:
             return
         async with self._turn:
             await self._collect()

@@ -445,7 +445,7 @@ class AutoAdmin:
         request = admin_pb2.WatchRequest.FromString(message)
         if self._foreign_peers.refuse(request.cluster_id, "a caller of Admin/Refresh"):
             return common_pb2.CatalogUpdate(cluster_id=self._settings.cluster_id).SerializeToString()
-        if not await self._leads() or not self._member.may_read or self._adoption.is_overdue:
+        if not await self._leads() or not await self._member.confirm() or self._adoption.is_overdue:
             return self._elsewhere().SerializeToString()
         self._levels.report(request)
         self._identity.note_refusals(request.refusals)

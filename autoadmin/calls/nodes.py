@@ -43,6 +43,7 @@ class Nodes:
             elif request.change:
                 reply = await self._changed(request)
             else:
+                await self._control.confirm()
                 reply = admin_pb2.NodeReply(nodes=self._states())
         except NodeRequestRefused as refused:
             reply = admin_pb2.NodeReply(error_message=str(refused))

@@ -26,6 +26,7 @@ from trizone.autoadmin.consensus.state import StateError
 from trizone.autoadmin.consensus.wire import (
     PARTITION,
     beat_from_wire,
+    beat_reply_to_wire,
     change_to_wire,
     decode_change,
     encode_change,
@@ -36,7 +37,7 @@ from trizone.cluster.catalog.recoveries import AHEAD
 from trizone.cluster.catalog.topology import UpdateRefused
 from trizone.cluster.features import SUPPORTED_LEVEL, Feature, check_level
 from trizone.cluster.ids import random_id
-from trizone.cluster.wire import admin_pb2, members_pb2, replication_pb2
+from trizone.cluster.wire import admin_pb2, members_pb2
 from trizone.replication.heartbeats import beat_interval
 from trizone.replication.membership import UNKNOWN, Member
 from trizone.replication.messages import NORMAL, AppendReply, VoteReply, is_binding_vote
@@ -355,11 +356,7 @@ class Gathering:
         self._beats_seen[sender] = frame.beat.sequence
         beat = beat_from_wire(frame.beat)
         received = member.know(sender).receive(beat, now, lambda _partition, epoch: core.follows(epoch))
-        reply.beat.CopyFrom(
-            replication_pb2.BeatReply(
-                sequence=received.reply.sequence, unfollowed=received.reply.unfollowed, lease=received.reply.lease
-            )
-        )
+        reply.beat.CopyFrom(beat_reply_to_wire(received.reply))
         member.attester.adopt(core, sender, frame.out)
         for _, epoch, position in received.commits:
             member.perform(core.commit_heard(position, epoch))

@@ -4,9 +4,9 @@ Each message is a separate call, and each reply names the replica that sent it. 
 has a new replica id. It is therefore detected immediately and receives nothing meant for the old one.
 
 The *members* are auto-admin's processes, which form a Raft group; member.py has a `Peer` for each of the others. The
-*core* is its Raft state machine, an *epoch* is a term, and a *beat* a heartbeat. Answered beats give the leader its
-lease. The code for beats is shared with storage nodes, where one beat covers all partitions that are *enrolled* in it.
-Here there is only one, `PARTITION`.
+*core* is its Raft state machine, an *epoch* is a term, and a *beat* a heartbeat. Answered beats confirm the leader.
+The code for beats is shared with storage nodes, where one beat covers all partitions that are *enrolled* in it. Here
+there is only one, `PARTITION`.
 """
 
 import asyncio
@@ -59,6 +59,10 @@ class PeerHost(Protocol):
 
     def not_followed(self, replica: int) -> None:
         """A peer answered a beat without following."""
+        ...
+
+    def beat_ended(self) -> None:
+        """A beat was answered, or has failed."""
         ...
 
     def entries(self, fetch: Fetch) -> tuple[Entry, ...]:
@@ -114,7 +118,7 @@ class MemberContact:
     def shares_clock(self, peer: int) -> bool:
         """Whether the peer runs on this member's clock."""
         beats = self.leads.get(peer)
-        return beats is None or beats.shares_clock
+        return beats is not None and beats.shares_clock
 
     def changed(self, epoch: int, leader: int, leads: bool, now: float) -> None:
         """Update the outgoing heartbeats and the incoming ones that this member answers."""
@@ -158,6 +162,8 @@ class Peer:
         self._host = host
         self._wanted = asyncio.Event()
         self._asking = False
+        self._is_confirming = False  # whether an extra heartbeat is under way
+        self._requested_ticket = 0  # the last one that an extra heartbeat covers
 
     def wake(self) -> None:
         """There are entries for it."""
@@ -214,6 +220,18 @@ class Peer:
             self._asking = True
             self._host.start_work(self._poll())
 
+    def request_confirmation(self, beats: LeaderBeats, ticket: int, last_ticket: int) -> None:
+        """Send an extra heartbeat, which covers all up to `last_ticket`, unless one is under way or covers `ticket`."""
+        if ticket > self._requested_ticket and not self._is_confirming:
+            self._requested_ticket, self._is_confirming = last_ticket, True
+            self._host.start_work(self._confirm(beats))
+
+    async def _confirm(self, beats: LeaderBeats) -> None:
+        try:
+            await self._beat(beats)
+        finally:
+            self._is_confirming = False
+
     async def _poll(self) -> None:
         try:
             await self.ask()
@@ -225,9 +243,10 @@ class Peer:
         frame.beat.CopyFrom(beat_to_wire(beats.beat(self._host.clock.boottime())))
         reply = await self.call(frame, BEAT_SECONDS)
         if reply is not None and reply.HasField("beat"):
-            answer = BeatReply(reply.beat.sequence, reply.beat.unfollowed, reply.beat.lease)
+            answer = BeatReply(reply.beat.sequence, reply.beat.unfollowed, reply.beat.lease, reply.beat.shares_clock)
             if beats.answered(answer, self._host.clock.boottime()):  # true if the peer does not follow this leader
                 self._host.not_followed(self.replica)
+        self._host.beat_ended()
 
     # --- entries ---
 

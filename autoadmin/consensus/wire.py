@@ -11,7 +11,7 @@ import msgspec
 from trizone.autoadmin.catalog.changes import CatalogChange, Counters
 from trizone.cluster.catalog import convert
 from trizone.cluster.wire import members_pb2, replication_pb2
-from trizone.replication.heartbeats import Beat
+from trizone.replication.heartbeats import Beat, BeatReply
 from trizone.replication.messages import Append, AppendReply, HandOver, Message, VoteReply, VoteRequest
 
 PARTITION = 1
@@ -84,9 +84,17 @@ def answer_of(reply: members_pb2.Reply) -> Message | None:
 
 def beat_to_wire(beat: Beat) -> replication_pb2.Beat:
     """A heartbeat."""
-    return replication_pb2.Beat(sequence=beat.sequence, enrolled=beat.enrolled, commits=beat.commits)
+    return replication_pb2.Beat(sequence=beat.sequence, enrolled=beat.enrolled, commits=beat.commits, clock=beat.clock)
 
 
 def beat_from_wire(message: replication_pb2.Beat) -> Beat:
     """A heartbeat."""
-    return Beat(message.sequence, message.enrolled, message.commits)
+    clock = message.clock if message.HasField("clock") else None
+    return Beat(message.sequence, message.enrolled, message.commits, clock)
+
+
+def beat_reply_to_wire(reply: BeatReply) -> replication_pb2.BeatReply:
+    """The answer to a heartbeat."""
+    return replication_pb2.BeatReply(
+        sequence=reply.sequence, unfollowed=reply.unfollowed, lease=reply.lease, shares_clock=reply.shares_clock
+    )

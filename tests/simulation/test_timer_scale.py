@@ -75,12 +75,13 @@ def auto_admin_story(*, hears_of_it):
         members = site.cluster.auto_admins
 
         def readers():
-            return [each for each in members if each.up and each.service._member.may_read]
+            cores = {each: each.service._member.core for each in members if each.up}
+            return [each for each, core in cores.items() if core and core.may_read(each.clock.boottime())]
 
         async def restart(restarted, scale):
             await site.stop(*restarted)
             for member in restarted:
-                member.configure(timer_scale=scale, roll_call_seconds=0.0)
+                member.configure(timer_scale=scale, roll_call_seconds=0.0, consistent_reads="lease")
                 member.start()
 
         await restart(members, 10.0)

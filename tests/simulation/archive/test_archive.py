@@ -398,7 +398,11 @@ class _Member:
     """As much of `Control` as a claim uses."""
 
     def __init__(self, shared):
-        self.shared, self.newest = shared, True
+        self.shared, self.leads = shared, True
+
+    async def confirm(self):
+        if not self.leads:
+            raise NotLeader
 
     @property
     def topology(self):
@@ -420,7 +424,7 @@ class _Member:
 async def test_the_late_manifest_of_a_deposed_leader_does_not_count():
     async def late_put(key, data):
         del store.put
-        deposed.newest = False
+        deposed.leads = False
         late.append(await _Member(shared).writer(store))
         await store.put(key, data)
 

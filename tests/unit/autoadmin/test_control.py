@@ -22,10 +22,13 @@ class FakeMember:
     """Commits at once, or loses leadership first."""
 
     def __init__(self, control: Control) -> None:
-        self.serving = self.may_read = True
+        self.serving = self.is_confirmed = True
         self.loses = False
         self.group_members = ()
         self._control = control
+
+    async def confirm(self) -> bool:
+        return self.is_confirmed
 
     def propose(self, change: CatalogChange) -> asyncio.Future[bool]:
         done: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
@@ -74,15 +77,15 @@ async def test_a_change_whose_leader_was_lost_is_in_doubt(control: Control) -> N
 
 
 @pytest.mark.parametrize("make", [_refuses, lambda _: None])
-async def test_without_a_lease_nothing_is_said_that_rests_on_the_catalog_alone(
+async def test_without_a_confirmation_nothing_is_said_that_rests_on_the_catalog_alone(
     control: Control, make: Callable[[Catalog], CatalogChange | None]
 ) -> None:
-    member_of(control).may_read = False
+    member_of(control).is_confirmed = False
     with pytest.raises(NotLeader):
         await control.change(make)
 
 
-async def test_with_a_lease_a_refusal_is_the_callers(control: Control) -> None:
+async def test_with_a_confirmation_a_refusal_is_the_callers(control: Control) -> None:
     with pytest.raises(ApiError, match="Table already exists"):
         await control.change(_refuses)
 
