@@ -50,7 +50,8 @@ class MemberAttester(Attester):
         super().__init__(record.replica, run, record.flushes, counts, executor)
         self.roll_call.is_waiting = record.incarnation > 1 and not settings.ephemeral
         self.roll_call.wait_s = wait_s
-        self.roll_call.on_old_copy = self._distrust_all
+        self.roll_call.on_old_copy = self._found_old_copy
+        self._is_old_copy = self.has_lost_partners
         self.doubt = self.roll_call.new_doubt()
         """The doubt of the member's replica, which outlasts a reload of that."""
         self._settings = settings
@@ -65,8 +66,6 @@ class MemberAttester(Attester):
     def start(self, tasks: Tasks, core: Callable[[], Replica | None]) -> None:
         """Start the background work. `core` gives the member's current replica."""
         self._core = core
-        if self.has_lost_partners:
-            self._distrust_all()
         for work in (self._end_wait(), self._stop_after_loss(), self.run_saving()):
             tasks.essential(work)
 
@@ -99,10 +98,16 @@ class MemberAttester(Attester):
         _log.warning("this member goes on without the member for which it has waited")
         self.doubt.end()
 
-    def _distrust_all(self) -> None:
-        if (core := self._core()) is not None:
+    def opened(self, core: Replica) -> None:
+        """Have the replica wait for all voters if the disk is known to be an old copy."""
+        if self._is_old_copy:
             partners.distrust_all(core)
             self.record_out(PARTITION, core.out)
+
+    def _found_old_copy(self) -> None:
+        self._is_old_copy = True
+        if (core := self._core()) is not None:
+            self.opened(core)
 
     async def _end_wait(self) -> None:
         """End the short wait for the other members' answers."""

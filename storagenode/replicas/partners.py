@@ -14,6 +14,18 @@ from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 
 
+def inherit_doubt(parts: NodeParts, hosted: HostedReplica) -> None:
+    """Have a founder that opens late distrust the nodes that the replicas in doubt distrust.
+
+    The disk may be a copy from before the partition was made, and the founder may have acknowledged writes since.
+    """
+    others = filter(None, map(parts.replicas.get, parts.attester.out))
+    nodes = {other.node_of(voter) for other in others if other.replica.doubt.holds for voter in other.replica.out}
+    replica = hosted.replica
+    partners.begin_in_doubt(replica, (voter for voter in replica.voters if hosted.node_of(voter) in nodes))
+    parts.attester.record_out(hosted.partition_id, replica.out)
+
+
 class NodePartners:
     """Reviews, sends and adopts who is out. The attester saves it."""
 
@@ -40,9 +52,9 @@ class NodePartners:
                 self._tell()
 
     def _review(self) -> None:
-        """Review the leaders that have had events or are not settled, and those with a silent follower."""
+        """Review the leaders that have had events or are not settled, and those with a voter silent or out."""
         replicas, now = self._parts.replicas, self._parts.clock.boottime()
-        due = self._unsettled()
+        due = [*self._unsettled(), *filter(None, map(replicas.get, self._out))]
         for beats in self._parts.peers.leads.values():
             if beats.silent(now, partners.SILENCE_SECONDS * self._parts.timing.scale):
                 due = list(replicas)
@@ -56,7 +68,10 @@ class NodePartners:
             del self._out[partition]
 
     def _tell(self) -> None:
-        """Send each peer who is out in the partitions that it follows, after a change and after each tick."""
+        """Send each peer who is out in the partitions that they share, after a change and after each tick.
+
+        Those that are not led here count too, since the peer may not know yet that this node has stepped down.
+        """
         ticks = self._attester.roll_call.ticks
         if not (self._has_news or self._out or ticks != self._told_ticks):
             return
@@ -64,11 +79,10 @@ class NodePartners:
         messages: defaultdict[int, replication_pb2.Partners] = defaultdict(replication_pb2.Partners)
         for partition, out in self._out.items():
             hosted = self._parts.replicas.open[partition]
-            if hosted.replica.leading is not None:
-                for partner in hosted.replica.voters - out:
-                    message = messages[hosted.node_of(partner)]
-                    message.partitions.extend([partition] * len(out))
-                    message.out.extend(sorted(out))
+            for partner in hosted.replica.voters - out:
+                message = messages[hosted.node_of(partner)]
+                message.partitions.extend([partition] * len(out))
+                message.out.extend(sorted(out))
         for node, link in self._parts.peers.links.items():
             link.tell_partners(messages[node])
 

@@ -49,6 +49,7 @@ from trizone.storagenode.replicas.orders import (
     is_log_only,
     should_drop,
 )
+from trizone.storagenode.replicas.partners import inherit_doubt
 from trizone.storagenode.replicas.states import StorePurpose
 from trizone.storagenode.replicas.young_stores import YoungStores
 from trizone.storagenode.space.disk_space import RETRY_SECONDS
@@ -323,6 +324,8 @@ class Replicas:
             self.young.add(hosted)
         if (table := topology.table(partition.table)) is not None:
             hosted.want_schema(table)
+        if founds and self._parts.identity.incarnation > 1 and not is_being_created(partition, topology):
+            inherit_doubt(self._parts, hosted)
         self._peers.opened(hosted)
         # Founders that begin with a vote for a first leader (a nonzero epoch) skip the election, but only if nobody can
         # have led before: the table is still being created, and this node no longer waits for its peers to confirm

@@ -63,8 +63,7 @@ async def _end_wait(parts: NodeParts, attester: Attester) -> None:
     for hosted in unanswered:
         hosted.replica.doubt.wait_s = 0.0  # or an election would wait for the same peer again
     logged: set[int] = set()
-    in_doubt = list(parts.replicas)
-    while in_doubt := [hosted for hosted in in_doubt if hosted.replica.doubt.holds and not hosted.dropped]:
+    while in_doubt := [hosted for hosted in parts.replicas if hosted.replica.doubt.holds]:
         for hosted in in_doubt:
             hosted.touch()  # its report may have changed
         awaited = {node for hosted in in_doubt for node in hosted.awaited_nodes}

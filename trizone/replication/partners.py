@@ -49,15 +49,20 @@ def review(state: State) -> None:
 
 
 def needs_review(state: State) -> bool:
-    """Return whether it leads, and a further `review` can change something although all voters answer."""
+    """Return whether it leads, and a follower lacks entries, so that a further `review` may find it out."""
     leading = state.leading
-    return leading is not None and (bool(state.out) or leading.matched_by_all() < state.log.last_position)
+    return leading is not None and leading.matched_by_all() < state.log.last_position
 
 
 def adopt(state: State, leader: int, out: Iterable[int]) -> None:
     """On a follower, take over which voters are out, if the replica that says so is its leader."""
     if state.leading is None and state.leader == leader:
         state.out = frozenset(out) - {state.replica}
+
+
+def begin_in_doubt(state: State, out: Iterable[int]) -> None:
+    """Treat a new replica like a restarted one whose record has these voters as out."""
+    state.doubt.holds, state.out = True, frozenset(out) - {state.replica}
 
 
 def distrust_all(state: State) -> None:

@@ -55,8 +55,8 @@ def restore(server, copy):
     server[1]._state = deepcopy(copy[1])
 
 
-def serving(site):
-    return [hosted for node in site.cluster.nodes for hosted in node.hosted_of(TABLE) if hosted.serving]
+def serving(site, table=TABLE):
+    return [hosted for node in site.cluster.nodes for hosted in node.hosted_of(table) if hosted.serving]
 
 
 def admin_serves(site):
@@ -180,6 +180,53 @@ async def the_third_keeps_running_behind_a_cut(site):
     site.network.mend()
     switch_on(*restarted)
     await waits_for(site, holder)
+
+
+@story()
+async def a_table_is_created_after_the_copy(site):
+    holder, restored, third = sorted(servers(site), key=lambda server: not server[1].service.serving)
+    await switch_off(third[0])
+    await asyncio.sleep(RECORDED_S)
+    copy = DiskImage(restored[0])
+    await site.create("later")
+    await site.put("new", "later")
+    await switch_off(*holder, restored[0])
+    roll_back(restored[0], copy)
+    switch_on(restored[0], third[0])
+    assert not await until(lambda: serving(site, "later"), BEYOND_THE_WAIT_S, 0.25), "they go on without the holder"
+    switch_on(*holder)
+    assert await until(lambda: serving(site, "later"), 15)
+    assert await site.keys("later") == {"new"}
+
+
+@story()
+async def the_record_outlasts_leaders_that_step_down(site):
+    *pair, third = servers(site)
+    await switch_off(*third)
+    await write_as_partners(site)
+    replicas = [node.hosted_of(TABLE)[0].replica for node, _ in pair]
+    is_cleared = lambda: not all(replica.out for replica in replicas)  # noqa: E731
+    for round_ in range(8):
+        leading, following = (node for node, _ in servers(site) if node is not third[0])
+        site.network.cut(following.name, leading.name, both_ways=False)
+        assert not await until(is_cleared, 1.5, 0.01), "the record is cleared"
+        site.network.mend()
+        assert not await until(is_cleared, 3.5 + 0.037 * round_, 0.01), "the record is cleared"
+
+
+@story()
+async def an_idle_voter_was_slow_for_a_moment_before_another_zone_dies(site):
+    dead, restarted, third = servers(site)
+    (leading,) = dead[0].hosted_of(TABLE)
+    await asyncio.sleep(RECORDED_S)
+    site.network.slow_link(third[0].name, dead[0].name, 1.6)
+    await asyncio.sleep(0.3)
+    site.network.mend()
+    assert await until(lambda: leading.replica.out, 2, 0.05)
+    await asyncio.sleep(RECORDED_S)
+    await switch_off(*dead, restarted[0])
+    switch_on(restarted[0])
+    await serves_within(site, 2 * WAIT_SECONDS)
 
 
 @story(partitions=24)

@@ -13,7 +13,7 @@ from trizone.cluster.partner_file import PartnerFile
 from trizone.replication import partners
 from trizone.replication.election import Doubt
 from trizone.replication.roll_call import RollCall
-from trizone.storagenode.replicas import roll_call
+from trizone.storagenode.replicas import registry, roll_call
 from trizone.storagenode.replicas.partners import NodePartners
 
 pytestmark = pytest.mark.extended
@@ -75,6 +75,24 @@ _add(
     _RESTORED,
     OUTAGE,
     edited(RollCall, "hear", "self.behind.add(peer)", "pass"),
+)
+_add(
+    "a late founder has no doubt",
+    stories.a_table_is_created_after_the_copy,
+    GOES_ON,
+    replaced(registry, "inherit_doubt", lambda *_: None),
+)
+_add(
+    "only leaders tell who is out",
+    stories.the_record_outlasts_leaders_that_step_down,
+    "the record is cleared",
+    edited(NodePartners, "_tell", "voters - out:", "voters - out if hosted.replica.leading else ():"),
+)
+_add(
+    "an idle partition is not reviewed again",
+    stories.an_idle_voter_was_slow_for_a_moment_before_another_zone_dies,
+    OUTAGE,
+    edited(NodePartners, "_review", ", *filter(None, map(replicas.get, self._out))", ""),
 )
 _add(
     "a replaced partner is awaited",
