@@ -53,6 +53,7 @@ from trizone.autoadmin.plans.situation import SMALL_SHARE, Rules
 from trizone.autoadmin.plans.summary import Summary, summary
 from trizone.autoadmin.plans.view import SILENT_SECONDS
 from trizone.autoadmin.recovery import steps as recovery_steps
+from trizone.autoadmin.recovery.accepted_loss import accept_loss
 from trizone.autoadmin.roster_keeper import keep_roster
 from trizone.autoadmin.splits.service import SplitControl
 from trizone.autoadmin.table_keys import TableKeyControl
@@ -60,6 +61,7 @@ from trizone.autoadmin.work_watch import WorkWatch, running_jobs
 from trizone.cluster.catalog.recoveries import running_recovery
 from trizone.cluster.catalog.splits import SPLIT_METHOD
 from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.clients.accepted_loss import MEMBER_METHOD as ACCEPT_LOSS_METHOD
 from trizone.cluster.clients.archive import METHOD as ARCHIVE_METHOD
 from trizone.cluster.encryption.key_ring import KeyRing, key_ring_of
 from trizone.cluster.identity.checked_transport import CheckedTransport
@@ -384,6 +386,7 @@ class AutoAdmin:
                 **self._identity.handlers,
                 "Admin/RollCall": self.node_attester.answer,
                 "Admin/Recover": self._audit.around("Admin/Recover", self._answer_recovery),
+                ACCEPT_LOSS_METHOD: self._audit.around(ACCEPT_LOSS_METHOD, partial(accept_loss, self._member)),
                 "Admin/Refresh": self._refresh,
                 "Admin/Status": self._status,
                 ADMIN_PROBE: echo,

@@ -7,14 +7,17 @@ from typing import Any
 from trizone.cluster.blocks.scratch import Scratch
 from trizone.cluster.blocks.store_checks import VERIFY_METHOD
 from trizone.cluster.catalog.topology import NodePlace
+from trizone.cluster.clients.accepted_loss import NODE_METHOD as ACCEPT_LOSS_METHOD
 from trizone.cluster.disk_use import METHOD as DISK_USE_METHOD
 from trizone.cluster.identity.checked_transport import CheckedTransport
 from trizone.cluster.net.link_probes import NODE_PROBE
+from trizone.cluster.net.transport import UnaryHandler
 from trizone.cluster.requests.executor import Executor as RequestExecutor
 from trizone.cluster.requests.pushed_catalog import PushedCatalog
 from trizone.cluster.runtime.pace import Pace
 from trizone.cluster.settings import DEFAULT_SNAPSHOT_BYTES_PER_SECOND
 from trizone.storagenode.connections.load import ServingLoad
+from trizone.storagenode.control.accepted_loss import accept_loss
 from trizone.storagenode.control.assembly import Control
 from trizone.storagenode.control.catalog_updates import CatalogUpdates
 from trizone.storagenode.control.catalog_writer import CatalogWriter
@@ -68,7 +71,9 @@ class Assembly:
         self._build_registry(parts, seams, catalog)
         self._build_serving(parts, seams, transport, load)
         self.streams = self.endpoints.streams | self.replication.streams
-        self.unary = self.endpoints.unary | {
+        self.unary: dict[str, UnaryHandler] = {
+            **self.endpoints.unary,
+            ACCEPT_LOSS_METHOD: partial(accept_loss, parts),
             DISK_USE_METHOD: self.disk_meter.serve,
             NODE_PROBE: self.impairment.monitor.link_survey.serve,
             SNAPSHOT_METHOD: self.transfers.sender.serve,

@@ -13,7 +13,7 @@ from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.monitoring.audit import OK, UNKNOWN, AdminChange, AuditLog, AuditRecord
 from trizone.cluster.net.transport import CallingOperator, UnaryHandler, calling_operator
 from trizone.cluster.runtime.clock import Clock
-from trizone.cluster.wire import admin_pb2, storage_pb2
+from trizone.cluster.wire import admin_pb2, node_pb2, storage_pb2
 from trizone.dynamo.access.user import User, decode_user
 
 
@@ -75,6 +75,10 @@ def _recovery(request: admin_pb2.RecoveryRequest, _topology: Topology) -> AdminC
     return AdminChange("RecoverCluster", named, detail) if request.step == request.BEGIN else None
 
 
+def _accepted_loss(request: node_pb2.AcceptLossRequest, _topology: Topology) -> AdminChange:
+    return AdminChange("AcceptLoss", ",".join(request.members))
+
+
 class AuditedMethod(NamedTuple):
     """A method's message types. `change_of` describes a request by the catalog before it; None for a read."""
 
@@ -102,8 +106,9 @@ AUDITED: Final[Mapping[str, AuditedMethod]] = {
     SPLIT_METHOD: AuditedMethod(admin_pb2.SplitRequest, admin_pb2.RecordReply, _split),
     "Admin/Nodes": AuditedMethod(admin_pb2.NodeRequest, admin_pb2.NodeReply, _node_change),
     "Admin/Recover": AuditedMethod(admin_pb2.RecoveryRequest, admin_pb2.RecoveryReply, _recovery),
+    "Admin/AcceptLoss": AuditedMethod(node_pb2.AcceptLossRequest, node_pb2.AcceptLossReply, _accepted_loss),
 }
-_ONLY_OF_OPERATORS: Final = ("Admin/PutUser", "Admin/DeleteUser", "Admin/Rows", "Admin/Recover")
+_ONLY_OF_OPERATORS: Final = ("Admin/PutUser", "Admin/DeleteUser", "Admin/Rows", "Admin/Recover", "Admin/AcceptLoss")
 """Methods that only operators call. They are audited even without a login."""
 
 

@@ -166,7 +166,8 @@ class Gathering:
                     _log.info("auto-admin has a leader again")
                 led_at, logged = now, ""
             elif now - led_at >= LEADERLESS_SECONDS:
-                cause = why_no_leader(self._identity(), {peer.address: await self._ask(peer) for peer in member.peers})
+                others = {peer.address: await self._ask(peer) for peer in member.peers}
+                cause = why_no_leader(self._identity(), others, member.awaited_addresses)
                 if cause != logged or now - logged_at >= REPEAT_SECONDS:
                     _log.warning("auto-admin has no leader: %s", cause)
                     logged, logged_at = cause, now
@@ -387,6 +388,7 @@ class Gathering:
             position=core.last_position,
             applied=core.applied,
             serving=core.may_write(),
+            awaited_members=self._member.awaited_addresses,
         )
 
 

@@ -76,9 +76,13 @@ async def _end_wait(parts: NodeParts, attester: Attester) -> None:
         await asyncio.sleep(WATCH_SECONDS)
 
 
-def go_on_without(parts: NodeParts, nodes: set[int]) -> list[int]:
-    """Give up the writes that only these nodes may have. Return the partitions that have waited for no others."""
-    released = [hosted for hosted in parts.replicas if hosted.awaited_nodes and nodes.issuperset(hosted.awaited_nodes)]
+def go_on_without(parts: NodeParts, nodes: set[int], partitions: set[int] | None = None) -> list[int]:
+    """Give up the writes that only these nodes may have, in these partitions or in all.
+
+    Return the partitions that have waited for no others.
+    """
+    named = parts.replicas if partitions is None else filter(None, map(parts.replicas.get, sorted(partitions)))
+    released = [hosted for hosted in named if hosted.awaited_nodes and nodes.issuperset(hosted.awaited_nodes)]
     for hosted in released:
         hosted.replica.doubt.end()
         hosted.touch()

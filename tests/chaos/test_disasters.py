@@ -12,8 +12,11 @@ import pytest
 from tests.chaos.harness.deployment import CURRENT, deployed
 from tests.chaos.harness.load import create_table
 from tests.support.doc_commands import blocks, page
+from tests.support.doc_output import assert_shown
 from tests.support.launching import READY, Up, called
 from tests.support.waiting import eventually, eventually_async
+from trizone.cluster.partner_file import PartnerFile
+from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.toolkit.client import connect
 
 pytestmark = pytest.mark.timeout(300)
@@ -21,6 +24,7 @@ pytestmark = pytest.mark.timeout(300)
 PAGE = "docs/running/disasters.md"
 TABLE = {"TableName": "orders"}
 SURVIVOR, *LOST_NODES = (f"us-east-1{zone}-1" for zone in "abc")
+COMMAND = re.compile(r"`trizone (.*?)`")
 
 
 def step(heading, *options):
@@ -150,3 +154,55 @@ def test_one_disk_and_then_two_are_lost_under_trizone_up_with_tls(tmp_path):
         becomes_whole(*target)
     finally:
         up.stop(signal.SIGTERM)
+
+
+def partitions_with_a_voter_out(folder):
+    """Return how many partitions a process has saved as going on without a voter."""
+    return sum(len(PartnerFile(LocalDisk(), str(path.parent)).saved or ()) for path in Path(folder).rglob("partners"))
+
+
+def advised_command(config):
+    """Return the command that the status names for both the nodes and auto-admin, or None."""
+    causes = json.loads(called("status", "--check", "--json", *config).stdout)["causes"]
+    commands = [command for cause in causes for command in COMMAND.findall(cause["text"])]
+    return commands[0] if len(commands) == 2 and len(set(commands)) == 1 else None
+
+
+def follow_the_status(config):
+    """Do what the page says, and compare the output with the page's."""
+    status_text, command_text = blocks(page(PAGE, "A node waits for another"), "text")
+    command = eventually(lambda: advised_command(config), "the status names one command", timeout=60, step=0.5)
+    assert_shown(status_text, called("status", *config).stdout)
+    plan = called("cluster", "accept-loss", *config)
+    assert (plan.returncode, "Nothing was changed." in plan.stdout) == (0, True)
+    assert called("status", "--check", *config).returncode == 1
+    done = called(*command.split(), *config)
+    assert done.returncode == 0, done.stderr
+    assert_shown(command_text, done.stdout)
+    again = called(*command.split(), "--json", *config)
+    assert (again.returncode, json.loads(again.stdout)["state"]) == (0, "nothing waits")
+
+
+@pytest.mark.extended
+async def test_the_command_that_the_status_names_lets_two_servers_go_on(tmp_path):
+    async with deployed(CURRENT, tmp_path / "data", "--auto-admins", "3", "--routers", "1") as (region,):
+        client, config = region.client("operator"), ("--config", str(region.data / "config" / "router-1.toml"))
+        holder, returning, away = zip(region.names("storagenode"), region.names("autoadmin"), strict=True)
+        await create_table(client, "orders")
+        await asyncio.to_thread(becomes_whole, *config)
+        partitions = len((await asyncio.to_thread(status, *config))["partitions"])
+
+        def has_recorded_who_is_out():
+            return [partitions_with_a_voter_out(region.settings[name]["data"]) for name in returning] == [partitions, 1]
+
+        region.kill(*away)
+        await asyncio.to_thread(eventually, has_recorded_who_is_out, timeout=60)
+        await put(client, [1])
+        region.kill(*holder, *returning)
+        region.spawn(CURRENT, *returning, *away)
+        await asyncio.to_thread(eventually, lambda: "this member waits for" in region.log(returning[1]), timeout=60)
+
+        await asyncio.to_thread(follow_the_status, config)
+        await put(client, [2])
+        assert await count(client) == 2
+        await client.close()

@@ -33,6 +33,7 @@ def define_cluster(cluster: Parser) -> None:
     )
     add_backup_commands(cluster)
     _add_recover(cluster)
+    _add_accept_loss(cluster)
     _add_upgrade(cluster)
     _add_acknowledge(cluster)
     _add_retire(cluster)
@@ -77,6 +78,20 @@ def _add_recover(cluster: Parser) -> None:
     recover.add_argument("--details", "-v", action="store_true", help="show every table and partition")
     recover.add_argument("--json", action="store_true", help="print the plan or the report as JSON")
     add_target(recover)
+
+
+def _add_accept_loss(cluster: Parser) -> None:
+    summary = "stop waiting for a node or auto-admin that may alone have writes"
+    accept = cluster.add_subcommand("accept-loss", summary, _accept_loss)
+    accept.add_argument("--unsafe", action="store_true", help="go ahead: acknowledged writes may be lost")
+    accept.add_argument("--json", action="store_true", help="print the plan or the report as JSON")
+    add_target(accept)
+
+
+def _accept_loss(arguments: argparse.Namespace) -> None:
+    from trizone.cli.cluster_accept_loss import run_accept_loss
+
+    run_accept_loss(arguments)
 
 
 def _add_acknowledge(cluster: Parser) -> None:

@@ -43,6 +43,7 @@ WORST_FIRST = ("no majority", "no leader", "degraded", "rebuilding", "ok")
 HASH_DIGITS = 8
 _OPTIONAL_JSON_FIELDS = (
     "recovery",
+    "partner_waits",
     "problems",
     "impaired",
     "slow_nodes",

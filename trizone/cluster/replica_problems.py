@@ -24,9 +24,7 @@ REMEDIES: Final[dict[str, str]] = {
         "No intact copy was found. Start the nodes that are down, or restore the table from a backup."
     ),
     ReplicaProblem.REPAIRING: "The node rebuilds it from an intact copy. Check the node's disk.",
-    ReplicaProblem.WAITING: (
-        "After a start it votes once all other replicas answer. Start them, or lower roll_call_seconds."
-    ),
+    ReplicaProblem.WAITING: "After a start it waits for its peers. Start the nodes that are down.",
     ReplicaProblem.LEADERLESS: "It hears no leader. Check the other nodes and the network between them.",
     ReplicaProblem.EMPTY: (
         "It fetches a snapshot from its leader. If that lasts, check both nodes' logs and free space."

@@ -6,6 +6,7 @@ from functools import cache
 from typing import Final
 
 RETIRED: Final[dict[str, str]] = {
+    "roll_call_seconds": "a restarted process waits for a peer that may alone have writes, and only briefly for others",
     "snapshot_log_bytes": "the log is trimmed behind the stores' checkpoints, and no snapshots are taken",
     "strict": "Trizone always refuses what DynamoDB refuses",
 }

@@ -2,14 +2,13 @@
 
 import os
 import sys
-import tomllib
 from types import SimpleNamespace
 
 import pytest
 
 from trizone.__main__ import main
 from trizone.cluster.configuration import parse_settings
-from trizone.cluster.settings import RouterSettings, SettingsError, StorageNodeSettings, format_settings
+from trizone.cluster.settings import RouterSettings, SettingsError
 from trizone.errors import CommandError, SetupError
 from trizone.operator_tools.launcher.composition import overridden
 from trizone.operator_tools.launcher.logs import show_logs
@@ -81,13 +80,6 @@ def test_logs_are_chosen_by_region(tmp_path, capsys, name, shown):
             (region.logs / f"{process}.log").write_text("line\n")
     show_logs(regions, [name], 10, follow=False)
     assert capsys.readouterr().out.split()[::2] == shown
-
-
-def test_the_endless_roll_call_reaches_a_nodes_settings_file():
-    settings = overridden(
-        StorageNodeSettings(cluster_id="c", name="a", zone="a", data="a"), {"roll_call_seconds": "inf"}
-    )
-    assert tomllib.loads(format_settings(settings).decode())["roll_call_seconds"] == float("inf")
 
 
 def test_an_empty_command_line_gets_the_whole_parser_which_the_releases_checks_read(monkeypatch):

@@ -48,7 +48,7 @@ def test_each_setting_with_text_is_either_shown_or_a_known_secret():
         ("a_new_setting", ("one", "two"), ["(hidden)", "(hidden)"]),
         ("a_new_setting", {"password": "text"}, "(hidden)"),
         ("a_new_setting", 7, 7),
-        ("roll_call_seconds", float("inf"), "inf"),
+        ("a_new_setting", float("inf"), "inf"),
         ("tls_key", "/etc/trizone/node-key.pem", "/etc/trizone/node-key.pem"),
         ("page_origins", ("https://ada:p@ss@example.com",), ["https://(hidden)@example.com"]),
         ("archive", "file:///mnt/a@b", "file:///mnt/a@b"),

@@ -4,8 +4,15 @@ import pytest
 
 from trizone import Cluster
 from trizone.cluster.configuration import read_settings, with_values
-from trizone.cluster.settings import AutoAdminSettings, RouterSettings, SettingsError
+from trizone.cluster.settings import (
+    AutoAdminSettings,
+    RouterSettings,
+    SettingsError,
+    StorageNodeSettings,
+    format_settings,
+)
 from trizone.migration import retired_settings
+from trizone.operator_tools.launcher.composition import overridden
 from trizone.testing.server.options import ServerOptions
 
 PLAIN = RouterSettings(cluster_id="c")
@@ -40,6 +47,16 @@ def test_it_is_logged_once_and_stops_nothing(give, tmp_path, monkeypatch, caplog
     give(tmp_path)
     give(tmp_path)
     assert caplog.messages == ["the setting former is retired, and is ignored: it always holds"]
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [AutoAdminSettings(cluster_id="c", data="d"), StorageNodeSettings(cluster_id="c", name="a", zone="a", data="d")],
+)
+def test_the_endless_roll_call_of_an_earlier_release_stops_no_start(settings, tmp_path):
+    (path := tmp_path / "own.toml").write_bytes(format_settings(settings) + b"roll_call_seconds = inf\n")
+    assert read_settings(type(settings), [str(path)], {"TRIZONE_ROLL_CALL_SECONDS": "inf"}) == settings
+    assert overridden(settings, {"roll_call_seconds": "inf"}) == settings
 
 
 @pytest.mark.parametrize("level", [0, 54])

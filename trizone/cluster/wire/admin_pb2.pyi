@@ -564,7 +564,7 @@ class PartitionLoad(_message.Message):
     def __init__(self, partition: _Optional[int] = ..., read: _Optional[float] = ..., write: _Optional[float] = ..., unsplittable: _Optional[str] = ...) -> None: ...
 
 class MemberRecord(_message.Message):
-    __slots__ = ("replica", "role", "epoch", "leader", "voters", "position", "applied", "serving", "supported_level", "level_limit", "levels_behind")
+    __slots__ = ("replica", "role", "epoch", "leader", "voters", "position", "applied", "serving", "supported_level", "level_limit", "levels_behind", "awaited_members")
     REPLICA_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
@@ -576,6 +576,7 @@ class MemberRecord(_message.Message):
     SUPPORTED_LEVEL_FIELD_NUMBER: _ClassVar[int]
     LEVEL_LIMIT_FIELD_NUMBER: _ClassVar[int]
     LEVELS_BEHIND_FIELD_NUMBER: _ClassVar[int]
+    AWAITED_MEMBERS_FIELD_NUMBER: _ClassVar[int]
     replica: int
     role: str
     epoch: int
@@ -587,4 +588,5 @@ class MemberRecord(_message.Message):
     supported_level: int
     level_limit: int
     levels_behind: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, replica: _Optional[int] = ..., role: _Optional[str] = ..., epoch: _Optional[int] = ..., leader: _Optional[int] = ..., voters: _Optional[_Iterable[int]] = ..., position: _Optional[int] = ..., applied: _Optional[int] = ..., serving: _Optional[bool] = ..., supported_level: _Optional[int] = ..., level_limit: _Optional[int] = ..., levels_behind: _Optional[_Iterable[str]] = ...) -> None: ...
+    awaited_members: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, replica: _Optional[int] = ..., role: _Optional[str] = ..., epoch: _Optional[int] = ..., leader: _Optional[int] = ..., voters: _Optional[_Iterable[int]] = ..., position: _Optional[int] = ..., applied: _Optional[int] = ..., serving: _Optional[bool] = ..., supported_level: _Optional[int] = ..., level_limit: _Optional[int] = ..., levels_behind: _Optional[_Iterable[str]] = ..., awaited_members: _Optional[_Iterable[str]] = ...) -> None: ...

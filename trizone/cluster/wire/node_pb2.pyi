@@ -332,3 +332,21 @@ class VerifyReply(_message.Message):
     HAS_ENDED_FIELD_NUMBER: _ClassVar[int]
     has_ended: bool
     def __init__(self, has_ended: _Optional[bool] = ...) -> None: ...
+
+class AcceptLossRequest(_message.Message):
+    __slots__ = ("cluster_id", "partitions", "nodes", "members")
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    NODES_FIELD_NUMBER: _ClassVar[int]
+    MEMBERS_FIELD_NUMBER: _ClassVar[int]
+    cluster_id: str
+    partitions: _containers.RepeatedScalarFieldContainer[int]
+    nodes: _containers.RepeatedScalarFieldContainer[int]
+    members: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, cluster_id: _Optional[str] = ..., partitions: _Optional[_Iterable[int]] = ..., nodes: _Optional[_Iterable[int]] = ..., members: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class AcceptLossReply(_message.Message):
+    __slots__ = ("error_message",)
+    ERROR_MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    error_message: str
+    def __init__(self, error_message: _Optional[str] = ...) -> None: ...

@@ -12,7 +12,8 @@ from dataclasses import dataclass, replace
 from typing import Final, Literal
 
 from trizone.cluster.catalog.splits import INTERNAL_NAME
-from trizone.toolkit.client import room_status
+from trizone.cluster.replica_problems import ReplicaProblem
+from trizone.toolkit.client import partner_status, room_status
 from trizone.toolkit.client.clock_status import describe_clocks
 from trizone.toolkit.client.fault_status import InjectedFault, fault_of_node
 from trizone.toolkit.client.problem_status import NodeProblem
@@ -91,6 +92,15 @@ def abridged(findings: Sequence[StatusFinding]) -> Iterator[StatusFinding]:
             yield replace(each, subject="tables", text=f"{others:,} more tables {verb} {each.state}.")
 
 
+def of_partner_waits(status: Status) -> Iterator[StatusFinding]:
+    """Yield a finding for each node or member of auto-admin for which others wait, because it may alone have writes."""
+    for group in partner_status.grouped(status.partner_waits):
+        wait = group[0]
+        severity: Severity = "unavailable" if wait.partitions and wait.state != "running" else "degraded"
+        text, remedy = partner_status.describe_wait(group), partner_status.remedy_for(wait)
+        yield StatusFinding(severity, wait.awaited[0], text, remedy)
+
+
 def of_tables(status: Status) -> Iterator[StatusFinding]:
     """Yield a finding for each state of a table's partitions but "ok"."""
     if not status.has_catalog:
@@ -99,6 +109,7 @@ def of_tables(status: Status) -> Iterator[StatusFinding]:
         return
     partitions = *status.partitions, *status.sealed_partitions
     states = Counter((each.base_table or INTERNAL_NAME, health_of(each, status)) for each in partitions)
+    awaited = {table: wait.awaited for wait in _waits_for_absent(status) for table in wait.tables}
     faults = [each for each in status.faults if each.removes_nodes]
     is_injected = faults and all(_faults_of_absent_nodes(status).values())
     for (table, state), count in states.items():
@@ -106,6 +117,8 @@ def of_tables(status: Status) -> Iterator[StatusFinding]:
             severity, verb, remedy = _TABLE_STATES[state]
             if is_injected and state != "rebuilding":
                 remedy = f"Wait for the end of {' and '.join(f'fault {each.id}' for each in faults)}."
+            elif severity == "unavailable" and table in awaited:
+                remedy = f"Its replicas wait for {partner_status.listed(awaited[table])}."
             text = f"Table {table} {verb} {state} in {counted(count, 'partition')}."
             yield StatusFinding(severity, table, text, remedy, state)
 
@@ -118,13 +131,15 @@ def of_requests(status: Status) -> Iterator[StatusFinding]:
 
 def of_nodes(status: Status) -> Iterator[StatusFinding]:
     """Yield a finding for each missing storage node, and one for too few zones."""
+    awaited = {name for wait in _waits_for_absent(status) for name in wait.awaited}
     for name, fault in _faults_of_absent_nodes(status).items():
         if fault:
             text = f"Node {name} does not answer, because of fault {fault.id} ({fault.kind}), which {fault.ending}."
             remedy = fault.remedy
         else:
             text = f"Node {name} does not answer, and was not decommissioned."
-            remedy = f"Start it again, or, if its zone has another node, run trizone node decommission {name}."
+            alternative = f", or, if its zone has another node, run trizone node decommission {name}"
+            remedy = f"Start it again{'' if name in awaited else alternative}."
         yield StatusFinding("degraded", name, text, remedy)
     zones = {each.zone for each in status.processes if each.role == "storagenode"}
     if 0 < len(zones) < REPLICAS:
@@ -136,7 +151,10 @@ def of_other_processes(status: Status) -> Iterator[StatusFinding]:
     """Yield the findings about auto-admin, routers and replicators."""
     if not any(member.role == "leader" for member in status.auto_admins):
         text = "Auto-admin has no leader, so table changes and repairs wait."
-        yield StatusFinding("degraded", "auto-admin", text, "Start its members, so that a majority reach each other.")
+        remedy = "Start its members, so that a majority reach each other."
+        if wait := next((each for each in _waits_for_absent(status) if each.role == "autoadmin"), None):
+            remedy = f"Its members wait for {partner_status.listed(wait.awaited)}."
+        yield StatusFinding("degraded", "auto-admin", text, remedy)
     elif not any(each.role == "router" and each.pid for each in status.processes):
         yield StatusFinding("unavailable", ROUTERS, "No router is connected.", "Start one.")
     for member in status.auto_admins:
@@ -181,8 +199,14 @@ def of_room(status: Status) -> Iterator[StatusFinding]:
 
 
 def of_replicas(status: Status) -> Iterator[StatusFinding]:
-    """Yield a finding for each process that has stopped, and each group of replicas that do not work."""
+    """Yield a finding for each process that has stopped, and each group of replicas that do not work.
+
+    Replicas that only lack a leader, because their partition waits for a partner, have that wait's finding instead.
+    """
+    waiting = {partition for wait in _waits_for_absent(status) for partition in wait.partitions}
     for each in status.problems:
+        if each.state in (ReplicaProblem.WAITING, ReplicaProblem.LEADERLESS) and waiting.issuperset(each.partitions):
+            continue
         yield StatusFinding("warning", each.node, _describe_problem(each), each.remedy)
 
 
@@ -260,6 +284,7 @@ def of_faults(status: Status) -> Iterator[StatusFinding]:
 
 
 RULES: Final = (
+    of_partner_waits,
     of_tables,
     of_requests,
     of_nodes,
@@ -277,6 +302,10 @@ RULES: Final = (
     of_saved_items,
     of_faults,
 )
+
+
+def _waits_for_absent(status: Status) -> list[partner_status.PartnerWait]:
+    return [each for each in status.partner_waits if each.state != "running"]
 
 
 def _faults_of_absent_nodes(status: Status) -> dict[str, InjectedFault | None]:

@@ -43,6 +43,7 @@ from trizone.toolkit.client.link_status import TroubledLink, links_in_trouble
 from trizone.toolkit.client.move_status import MoveStatus, moves_of, stall_warnings
 from trizone.toolkit.client.node_warnings import node_warnings, router_warnings
 from trizone.toolkit.client.paging_status import NoPrefetch, no_prefetch
+from trizone.toolkit.client.partner_status import PartnerWait, member_waits, node_waits
 from trizone.toolkit.client.problem_status import NodeProblem, node_problems, replica_errors, shown_name
 from trizone.toolkit.client.recovery_status import RecoveryStatus, describe_recovery, recovery_status
 from trizone.toolkit.client.request_status import FailingRequests, failing_requests
@@ -244,6 +245,7 @@ class Status:
     faults: tuple[InjectedFault, ...] = ()
     absent_processes: tuple[AbsentProcesses, ...] = ()
     """The routers and replicators that have stopped without being retired."""
+    partner_waits: tuple[PartnerWait, ...] = ()
 
 
 def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] = ()) -> Status:
@@ -274,6 +276,8 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
     records = merge_records({}, map(record_from_wire, catalog.records))
     active = partitions(catalog, reports.values())
     sealed = partitions(catalog, reports.values(), common_pb2.PartitionRecord.SEALED)
+    survivors = dict(_survivors(catalog, replicas))
+    tables_by_partition = {each.partition: each.base_table for each in (*active, *sealed)}
     return Status(
         endpoint=endpoint,
         processes=processes,
@@ -285,7 +289,7 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         tables=tuple(_tables(catalog, replicas, has_plain_data=bool(plain))),
         encryption=_encryption(catalog, plain, absent, members.values()),
         silent=frozenset(process.address for process in silent),
-        survivors=dict(_survivors(catalog, replicas)),
+        survivors=survivors,
         archive=next(_archives(members.values()), None),
         own_addresses=tuple(each.address for each in _routers(members.values())),
         recovery=recovery_status(records, node_names),
@@ -326,6 +330,10 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         no_prefetch=no_prefetch(reports.values()),
         failing_requests=failing_requests(_routers(members.values())),
         past_events=tuple(_past_events(members.values(), ACKNOWLEDGED.get(records, EVENTS) or ())),
+        partner_waits=(
+            *node_waits(reports, node_names, tables_by_partition, survivors),
+            *member_waits(admins, members),
+        ),
     )
 
 

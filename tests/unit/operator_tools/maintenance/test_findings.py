@@ -15,6 +15,7 @@ from trizone.scenario.health import health_problem
 from trizone.toolkit.client import findings
 from trizone.toolkit.client.fault_status import InjectedFault
 from trizone.toolkit.client.findings import RULES, findings_of
+from trizone.toolkit.client.partner_status import PartnerWait
 from trizone.toolkit.client.request_status import FailingRequests
 from trizone.toolkit.client.room_status import CrowdedNode
 from trizone.toolkit.client.sickness_status import ImpairedNode
@@ -24,7 +25,9 @@ HEALTHY = SurveyAnswers().status()
 ROLLED_BACK = replace(HEALTHY, archive=ArchiveStatus("", 0, 0, 0, ("It was rolled back",)))
 EVENT = PastEvent("rollback/x", "rollback", "It was rolled back", is_acknowledged=False)
 SAVED = "orders.removed-20270102-143000-overwritten"
+WAIT = PartnerWait("b1", "storagenode", "b1:7100", "absent", ("a1",), ("orders",), (1,))
 EXAMPLES = {
+    findings.of_partner_waits: replace(HEALTHY, partner_waits=(WAIT,)),
     findings.of_tables: SurveyAnswers().without("a1").status(),
     findings.of_requests: replace(HEALTHY, failing_requests=(FailingRequests("r", "orders", 9, 20, 30, {"a1": 9}),)),
     findings.of_nodes: SurveyAnswers().without("a2").status(),
