@@ -16,6 +16,7 @@ from tests.simulation.checkers.journals import unlinearizable
 from tests.simulation.workloads.client import Reply
 from tests.simulation.workloads.items import TABLE, table_definition
 from tests.simulation.workloads.strong import KEYS, StrongHistory, StrongWorkload
+from tests.support.launching import finished
 from tests.support.waiting import eventually_async
 
 REGIONS = ("us-east-1", "us-east-2", "us-west-2")
@@ -138,3 +139,49 @@ async def test_a_strong_table_is_linearizable_while_each_region_is_killed(tmp_pa
     perhaps_written = [each.value for each in history.operations]
     assert [*history.unexpected, *unlinearizable(history, perhaps_written)] == []
     assert max(pauses) < PAUSE_S
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(400)
+async def test_the_status_names_the_command_that_ends_the_wait_for_a_partner(tmp_path):
+    regions = first, second, third = [RealRegion(name, tmp_path, REGIONS, ("--routers", "1")) for name in REGIONS]
+
+    async def command(*words):
+        done = await asyncio.to_thread(finished, "regions", *words, "--data", str(tmp_path))
+        return done.returncode, done.stdout + done.stderr
+
+    async def status_has(text):
+        return text in (await command("status"))[1]
+
+    async def writes(region):
+        client = OnceClient(region, 0)
+        try:
+            return await StrongWorkload(client, StrongHistory(time.monotonic), Random(SEED)).put(KEYS[0])
+        finally:
+            await client.close()
+
+    try:
+        for region in regions:
+            await region.start()
+        await make_table(regions, "")
+        await third.kill()
+        await eventually_async(partial(status_has, f"no answer from {third.name}"), "the third is missed")
+        await eventually_async(partial(writes, second), "two regions write")
+        for region in (first, second):
+            await region.kill()
+        for region in (second, third):
+            await region.start()
+        advice = f"trizone regions accept-loss {third.name} --without {first.name}"
+        await eventually_async(partial(status_has, advice), "the status names the command")
+        assert advice in (await command("accept-loss", third.name))[1]
+        for wrong in ("", "nowhere", second.name, third.name):
+            code, text = await command("accept-loss", third.name, "--without", wrong)
+            assert code
+            assert "nothing was changed" in text
+        code, text = await command(*advice.split()[2:])
+        assert (code, f"goes on without {first.name}" in text) == (0, True)
+        await eventually_async(partial(writes, third), "the other two write")
+    finally:
+        for region in regions:
+            if region.port:
+                await asyncio.to_thread(region.up.stop, signal.SIGTERM)

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from trizone.dynamo.link_states import ACCEPT_COMMAND
 from trizone.errors import CommandError
 from trizone.toolkit.client.cluster_client import ClusterClient
 from trizone.toolkit.terminal.text import printable
@@ -31,8 +32,31 @@ def accept_loss(client: ClusterClient, region: str) -> None:
         raise CommandError(printable(f"{reply.error.rstrip('.')}. Repeat the command."), code=1)
     if reply.tables:
         print(f"Updates in {region} replace newer versions in the other regions once those answer.")
-    else:
+    elif not reply.awaited:
         print(f"No table of {region} waits for another region, so nothing was changed.")
+    _print_awaited(region, reply.awaited)
+
+
+def go_on_without(client: ClusterClient, region: str, without: str) -> None:
+    """End the wait of a region's strong tables for the region `without`. Raises CommandError, ClientError."""
+    if without in ("", region):
+        raise CommandError(f"--without needs the other region for which {region} waits, so nothing was changed.")
+    reply = client.accept_loss(region, without)
+    if reply.error:
+        raise CommandError(printable(f"{reply.error.rstrip('.')}."), code=1)
+    for table in reply.tables:
+        print(printable(f"Table {table} goes on without {without}, and without any writes that only it has."))
+    _print_awaited(region, reply.awaited)
+    if not reply.tables:
+        raise CommandError(
+            printable(f"No strong table of {region} waits for {without}, so nothing was changed."), code=1
+        )
+
+
+def _print_awaited(region: str, awaited: Sequence[str]) -> None:
+    for other in awaited:
+        command = f"{ACCEPT_COMMAND} {region} --without {other}"
+        print(printable(f"Strong tables wait for {other}. To give up the writes that only it has, run: {command}"))
 
 
 def _repair(client: ClusterClient, table: str, trusted: Sequence[str]) -> bool:

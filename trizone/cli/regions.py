@@ -50,9 +50,12 @@ def define_regions(regions: Parser) -> None:
     rejoin = regions.add_subcommand("rejoin", "join the regions of a dissolved global table again", _rejoin)
     rejoin.add_argument("table", help="the global table's name")
     accept = regions.add_subcommand(
-        "accept-loss", "let a restored region update items that may be old, without awaiting others", _accept
+        "accept-loss", "end a region's wait for others, which may have newer writes", _accept
     )
-    accept.add_argument("restored", metavar="region", help="the region that was restored or copied")
+    accept.add_argument("restored", metavar="region", help="the region that waits, as after a restore")
+    accept.add_argument(
+        "--without", metavar="REGION", help="let strong tables go on without this region, and lose what only it has"
+    )
     add_target(accept, config="a replicator's settings")
     add_target(trust, config="a replicator's settings")
     add_target(rejoin, config="a replicator's settings")
@@ -78,9 +81,12 @@ def _trust(arguments: argparse.Namespace) -> None:
 
 
 def _accept(arguments: argparse.Namespace) -> None:
-    from trizone.cli.region_repairs import accept_loss
+    from trizone.cli.region_repairs import accept_loss, go_on_without
 
-    accept_loss(client_for(arguments), arguments.restored)
+    if arguments.without is None:
+        accept_loss(client_for(arguments), arguments.restored)
+    else:
+        go_on_without(client_for(arguments), arguments.restored, arguments.without)
 
 
 def _rejoin(arguments: argparse.Namespace) -> None:

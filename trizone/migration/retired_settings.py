@@ -7,6 +7,7 @@ from typing import Final
 
 RETIRED: Final[dict[str, str]] = {
     "roll_call_seconds": "a restarted process waits for a peer that may alone have writes, and only briefly for others",
+    "journal_roll_call_seconds": "a strong table waits for a region that may alone have acknowledged writes",
     "snapshot_log_bytes": "the log is trimmed behind the stores' checkpoints, and no snapshots are taken",
     "strict": "Trizone always refuses what DynamoDB refuses",
 }

@@ -21,10 +21,7 @@ _log = logging.getLogger(__name__)
 class CopiedTables:
     """`answering` has the regions whose last exchange succeeded."""
 
-    def __init__(
-        self, cluster_id: str, catalog: RegionCatalog, attester: RegionAttester, answering: Container[str]
-    ) -> None:
-        self._cluster_id = cluster_id
+    def __init__(self, catalog: RegionCatalog, attester: RegionAttester, answering: Container[str]) -> None:
         self._catalog = catalog
         self._attester = attester
         self._answering = answering
@@ -40,10 +37,8 @@ class CopiedTables:
             except ApiError as error:
                 _log.debug("table %s is not confirmed yet: %s", table.name, error.message)
 
-    async def accept_loss(self, request: regions_pb2.AcceptLossRequest) -> regions_pb2.AcceptLossReply:
-        """Serve `Regions/AcceptLoss`: let all tables serve that wait for another region or for their refill."""
-        if request.cluster_id != self._cluster_id:
-            return regions_pb2.AcceptLossReply(error="This replicator is of another cluster")
+    async def accept_loss(self) -> regions_pb2.AcceptLossReply:
+        """Let all tables serve that wait for another region or for their refill."""
         reply = regions_pb2.AcceptLossReply()
         await self._catalog.refresh()
         try:

@@ -80,7 +80,10 @@ class JournalFaults(BetweenRegions):
         async def renew_or_duel(ownership: JournalOwnership) -> bool:
             if self._over or _region() not in self._duels:
                 return await renew(ownership)
-            return await asyncio.sleep(RENEW_INTERVAL_S, True)
+            await asyncio.sleep(RENEW_INTERVAL_S)
+            with suppress(ApiError):
+                await ownership._read_row()  # with older ticks, it would hear no other region
+            return True
 
         async def answered_late(executor: Executor, calls: Any) -> Any:
             results = await call_all(executor, calls)

@@ -103,7 +103,7 @@ class HealingTable:
 
     async def accept_loss(self, region):
         request = regions_pb2.AcceptLossRequest(cluster_id=CLUSTER_ID)
-        return await self.replicator(region).copied_tables.accept_loss(request)
+        return await self.replicator(region).accept_loss(request)
 
     async def split(self, region, index=0):
         topology = self.regions.topology(region)

@@ -182,7 +182,7 @@ MUTANTS.add(
     ),
     # The roll call would notice the loss too.
     edited(JournalRollCall, "hear", "not self._counts.hear(peer, message.flush_counts)", "False"),
-    edited(JournalRollCall, "__init__", "context.settings.journal_roll_call_seconds", "0.0"),
+    edited(JournalRollCall, "__init__", "True, WAIT_SECONDS", "False, 0.0"),
     edited(OpenJournal, "receive", "self.roll_call.skip_trimmed(message)", "pass"),
 )
 MUTANTS.add(

@@ -30,24 +30,20 @@ from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.journals import JOURNALS
 from trizone.dynamo.keys import HASH_SIZE
 from trizone.replicator.strong import refill
-from trizone.replicator.strong.context import JournalContext
 from trizone.replicator.strong.journal import OpenJournal
 from trizone.replicator.strong.ownership import JournalOwnership
 from trizone.replicator.strong.roll_call import JournalRollCall
 from trizone.replicator.strong.store import JournalStore
+from trizone.replicator.strong.ticks import RegionTicks
 
 LONG_S = 15.0
 """Virtual seconds in which a roll call, a doubt and an election all run out."""
 STORIES = {}
 
 
-def story(**settings):
-    """Register a story whose replicators have these settings, and turn it into a function that runs it."""
-
-    def register(function):
-        return STORIES.setdefault(function.__name__, partial(run, function, *REGIONS, replicator=settings))
-
-    return register
+def story(function):
+    """Register a story, and turn it into a function that runs it."""
+    return STORIES.setdefault(function.__name__, partial(run, function, *REGIONS))
 
 
 def opened(regions, region):
@@ -147,6 +143,11 @@ def dropping(is_dropped):
         yield
 
 
+def without_ticks():
+    """Let no old copy be recognized by its ticks, as if it were from the second in which another region left."""
+    return patch.object(RegionTicks, "hear", return_value=True)
+
+
 @contextmanager
 def cut_between(regions, *names):
     links = set(permutations(regions.clusters[name].replicators[0].name for name in names))
@@ -201,7 +202,7 @@ async def restore_during(regions, copies, kind, request, *, is_paused=False):
 # --- refills ---
 
 
-@story()
+@story
 async def a_replica_is_refilled_while_the_others_go_on(regions):
     await begin(regions, "abcdefgh")
     await split(regions, WEST, 0x60)
@@ -224,7 +225,7 @@ async def a_replica_is_refilled_while_the_others_go_on(regions):
     assert await regions.call(WEST, "Scan", ConsistentRead=True) == expected, f"{WEST} has wrong items"
 
 
-@story()
+@story
 async def the_leader_is_restored_twice_under_its_running_replicator(regions):
     copies = await begin(regions)
     for name, expected in (("b", "ab"), ("c", "abc")):
@@ -234,7 +235,7 @@ async def the_leader_is_restored_twice_under_its_running_replicator(regions):
         await recovers(regions, expected)
 
 
-@story()
+@story
 async def a_replicator_that_knows_a_later_split_asks_for_a_restart(regions):
     copies = await begin(regions)
     await split(regions, WEST, 0x80)
@@ -248,7 +249,7 @@ async def a_replicator_that_knows_a_later_split_asks_for_a_restart(regions):
     await recovers(regions, "abcd")
 
 
-@story()
+@story
 async def a_witness_discards_its_old_entries_and_votes_again(regions):
     await begin(regions, witness=SOUTH)
     await lose(regions, WEST)
@@ -265,11 +266,12 @@ async def a_witness_discards_its_old_entries_and_votes_again(regions):
     is_clean = await until(lambda: {each.partition.applied.items for each in hosted} == {2}, 5, step=0.05)
     assert is_clean, "rows are left beside the head and the owner"
     await lose(regions, EAST)
-    assert await until(lambda: opened(regions, WEST).voter.leader == WEST, 10, step=0.05), "the witness does not vote"
+    is_led = await until(lambda: opened(regions, WEST).voter.leader in (WEST, SOUTH), 10, step=0.05)
+    assert is_led, "the witness does not vote"
     assert await ids(regions, WEST) == "abc"
 
 
-@story()
+@story
 async def two_restored_regions_are_refilled_by_the_third(regions):
     copies = await begin(regions)
     await write(regions, "b")
@@ -278,15 +280,13 @@ async def two_restored_regions_are_refilled_by_the_third(regions):
     await recovers(regions, "ab")
 
 
-@story()
+@story
 async def a_refill_says_what_it_needs_and_delays_dissolving(regions):
     copies = await begin(regions, witness=SOUTH)
     await write(regions, "b")
     await trimmed(regions)
     with dropping(lambda _, message: message.HasField("page")):
-        with patch.object(JournalContext, "allows_offsets", False):
-            await restore(regions, copies, WEST)
-            await says(regions, WEST, "feature level")
+        await restore(regions, copies, WEST)
         await says(regions, WEST, f"needs a refill from {EAST}")
         assert "needs a refill" in await put(regions, WEST, "x")
         await regions.call(WEST, "UpdateTable", **updates("Delete", EAST, witness=SOUTH))
@@ -296,7 +296,7 @@ async def a_refill_says_what_it_needs_and_delays_dissolving(regions):
     assert await ids(regions, WEST) == "abc"
 
 
-@story()
+@story
 async def a_table_without_a_donor_is_detached(regions):
     copies = await begin(regions, witness=SOUTH)
     await write(regions, "b")
@@ -309,7 +309,7 @@ async def a_table_without_a_donor_is_detached(regions):
     assert await ids(regions, EAST) == "ac"
 
 
-@story()
+@story
 async def a_write_from_before_the_restore_arrives_after_the_refill(regions):
     copies = await begin(regions)
     applier = opened(regions, WEST).applier
@@ -323,7 +323,7 @@ async def a_write_from_before_the_restore_arrives_after_the_refill(regions):
     await recovers(regions, "a")
 
 
-@story()
+@story
 async def the_leader_trims_what_it_is_reading_for_a_restored_region(regions):
     copies = await begin(regions)
     leader, read = opened(regions, EAST), JournalStore.read
@@ -358,17 +358,17 @@ async def evaluate_on_the_restored_table(regions, *, is_paused):
     assert item["text"] == {"S": "new"}, "the restored region has undone a write"
 
 
-@story()
+@story
 async def a_write_is_evaluated_on_the_restored_table(regions):
     await evaluate_on_the_restored_table(regions, is_paused=False)
 
 
-@story()
+@story
 async def a_paused_owner_evaluates_a_write_on_the_restored_table(regions):
     await evaluate_on_the_restored_table(regions, is_paused=True)
 
 
-@story()
+@story
 async def an_entry_is_applied_to_the_restored_table_before_those_that_it_lacks(regions):
     copies = await begin(regions)
     await lose(regions, SOUTH)
@@ -378,7 +378,7 @@ async def an_entry_is_applied_to_the_restored_table_before_those_that_it_lacks(r
     await recovers(regions, "abc")
 
 
-@story()
+@story
 async def the_copy_is_taken_between_flushing_and_applying_an_entry(regions):
     copies = await begin(regions)
     await lose(regions, SOUTH)  # so that no trimming causes a flush
@@ -417,7 +417,7 @@ async def forget_a_write(regions):
     await restore(regions, copies, WEST)
 
 
-@story()
+@story
 async def a_restored_region_waits_for_both_others_and_then_catches_up_without_a_refill(regions):
     await forget_a_write(regions)
     await says(regions, WEST, f"needs an answer from {SOUTH}")
@@ -431,7 +431,7 @@ async def a_restored_region_waits_for_both_others_and_then_catches_up_without_a_
         await recovers(regions, "ab")
 
 
-@story()
+@story
 async def a_restored_region_decides_no_election_before_it_has_caught_up(regions):
     copies = await begin(regions)
     await lose(regions, SOUTH)
@@ -456,7 +456,7 @@ async def a_restored_region_decides_no_election_before_it_has_caught_up(regions)
     await recovers(regions, "ab")
 
 
-@story()
+@story
 async def a_restored_region_does_not_follow_the_leader_that_it_helped_to_depose(regions):
     copies = await begin(regions)
     deposed = opened(regions, EAST).voter.core.leading
@@ -471,7 +471,7 @@ async def a_restored_region_does_not_follow_the_leader_that_it_helped_to_depose(
     await recovers(regions, "ab")
 
 
-@story()
+@story
 async def a_follower_attests_the_other_even_after_a_restart(regions):
     copies = await begin(regions)
     for _ in range(3):
@@ -480,16 +480,17 @@ async def a_follower_attests_the_other_even_after_a_restart(regions):
     await lose(regions, SOUTH)
     await write(regions, "b")
     await lose(regions, EAST)
-    await restore(regions, copies, WEST)
-    regions.clusters[SOUTH].start()
-    await asyncio.sleep(LONG_S)
-    await regions.start()
-    await recovers(regions, "ab")
+    with without_ticks():
+        await restore(regions, copies, WEST)
+        regions.clusters[SOUTH].start()
+        await asyncio.sleep(LONG_S)
+        await regions.start()
+        await recovers(regions, "ab")
 
 
-@story()
+@story
 async def a_loss_that_nobody_attests_is_outvoted(regions):
-    with patch.object(JournalRollCall, "add_counts"):  # as in releases up to 0.5.0
+    with patch.object(JournalRollCall, "add_counts"), without_ticks():  # as in releases up to 0.5.0
         await forget_a_write(regions)
         with dropping(lambda _, message: is_in(EAST) and not message.HasField("vote")):
             await regions.start()
@@ -498,31 +499,35 @@ async def a_loss_that_nobody_attests_is_outvoted(regions):
         await recovers(regions, "ab")
 
 
-@story(journal_roll_call_seconds=float("inf"))
-async def an_endless_roll_call_waits_for_the_only_region_that_knows(regions):
-    await forget_a_write(regions)
-    await lose(regions, EAST)
-    regions.clusters[SOUTH].start()
-    await serves_nothing(regions, WEST, SOUTH)
-    await says(regions, WEST, f"waits for {EAST}")
-    await regions.start()
-    await recovers(regions, "ab")
+@story
+async def the_short_wait_hears_the_only_region_that_knows(regions):
+    with without_ticks():
+        await forget_a_write(regions)
+        with cut_between(regions, EAST, WEST), cut_between(regions, EAST, SOUTH):
+            regions.clusters[SOUTH].start()
+            assert await until(lambda: (west := opened(regions, WEST)) and west.roll_call._counts.answered, step=0.05)
+            answer = asyncio.ensure_future(put(regions, SOUTH, "a"))
+            await asyncio.sleep(3.5)
+            assert not opened(regions, WEST).voter.leader, "two regions do not wait"
+        await answer
+        await recovers(regions, "ab")
 
 
 async def go_on_without_a_write(regions):
     """Leave the item b only in EAST, which is down, while the others write c."""
-    await forget_a_write(regions)
-    await lose(regions, WEST)
-    opened(regions, EAST).log.save()
-    await asyncio.sleep(1)
-    await lose(regions, EAST)
-    for name in (WEST, SOUTH):
-        regions.clusters[name].start()
-    await asyncio.sleep(LONG_S)
-    await write(regions, "c", SOUTH)
+    with without_ticks():
+        await forget_a_write(regions)
+        await lose(regions, WEST)
+        opened(regions, EAST).log.save()
+        await asyncio.sleep(1)
+        await lose(regions, EAST)
+        for name in (WEST, SOUTH):
+            regions.clusters[name].start()
+        await asyncio.sleep(LONG_S)
+        await write(regions, "c", SOUTH)
 
 
-@story()
+@story
 async def a_region_keeps_the_writes_that_the_others_have_gone_on_without(regions):
     await go_on_without_a_write(regions)
     await regions.start()
@@ -533,7 +538,7 @@ async def a_region_keeps_the_writes_that_the_others_have_gone_on_without(regions
     assert (await ids(regions, EAST), await ids(regions, SOUTH)) == ("ab", "ac")
 
 
-@story()
+@story
 async def a_contradicted_region_lets_the_others_elect_a_leader(regions):
     await go_on_without_a_write(regions)
     with dropping(lambda _, message: message.HasField("submission")):  # WEST keeps its mark
@@ -548,7 +553,7 @@ async def a_contradicted_region_lets_the_others_elect_a_leader(regions):
     assert [await ids(regions, each) for each in REGIONS] == ["ab", "acd", "acd"]
 
 
-@story()
+@story
 async def two_regions_suffice_after_a_start(regions):
     await begin(regions)
     await lose(regions, *REGIONS)
@@ -559,7 +564,7 @@ async def two_regions_suffice_after_a_start(regions):
     assert await ids(regions, WEST) == "a"
 
 
-@story()
+@story
 async def a_copy_from_before_the_table_leaves_the_others_alone(regions):
     await regions.start()
     copies = {WEST: disks_of(regions.clusters[WEST])}

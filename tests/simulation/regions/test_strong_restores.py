@@ -17,10 +17,7 @@ from trizone.replicator.strong.voter import JournalVoter
 from trizone.replicator.strong.writer import JournalWriter
 
 FIRST, *OTHERS = stories.STORIES
-CITED = (
-    "a_region_keeps_the_writes_that_the_others_have_gone_on_without",
-    "an_endless_roll_call_waits_for_the_only_region_that_knows",
-)
+CITED = ("a_region_keeps_the_writes_that_the_others_have_gone_on_without",)
 """The guarantees name these stories."""
 
 
@@ -46,21 +43,21 @@ MUTANTS.add(
 )
 MUTANTS.add(
     "vote without a roll call",
-    stories.an_endless_roll_call_waits_for_the_only_region_that_knows,
-    STALE,
-    edited(JournalRollCall, "__init__", "context.settings.journal_roll_call_seconds", "0.0"),
+    stories.the_short_wait_hears_the_only_region_that_knows,
+    "two regions do not wait",
+    edited(JournalRollCall, "__init__", "True, WAIT_SECONDS", "False, 0.0"),
 )
 MUTANTS.add(
     "wait for the third region without end",
     stories.two_regions_suffice_after_a_start,
     "two regions do not suffice",
-    edited(JournalRollCall, "tick", "self._awaited.clear()", "pass"),
+    edited(JournalRollCall, "_end_short_wait", "now >= self._deadline", "False"),
 )
 MUTANTS.add(
     "stop waiting although the copy went back",
     stories.a_restored_region_waits_for_both_others_and_then_catches_up_without_a_refill,
     "does not say",
-    edited(JournalRollCall, "__init__", "math.inf if head.went_back else ", ""),
+    edited(JournalRollCall, "__init__", "dict(self._peers) if head.went_back else ", ""),
 )
 MUTANTS.add(
     "count the votes of a marked copy",
@@ -78,13 +75,13 @@ MUTANTS.add(
     "have no doubt after a start",
     stories.a_loss_that_nobody_attests_is_outvoted,
     LOST,
-    edited(JournalRollCall, "__init__", "Doubt(self._wait_s)", "Doubt()"),
+    edited(JournalRollCall, "__init__", "self._counts.new_doubt()", "Doubt()"),
 )
 MUTANTS.add(
     "ignore the epochs of the answers",
     stories.a_restored_region_does_not_follow_the_leader_that_it_helped_to_depose,
     STALE,
-    edited(JournalRollCall, "hear", "return head.went_back", "return False"),
+    edited(JournalRollCall, "hear", "return True", "return False"),
 )
 MUTANTS.add(
     "tell only the leader of flushes",

@@ -38,7 +38,7 @@ from tests.support.waiting import until
 from trizone.cluster.catalog.witnesses import WITNESSES
 from trizone.dynamo.journals import JOURNALS
 from trizone.dynamo.table import Table
-from trizone.replicator.strong import admission, applier, log
+from trizone.replicator.strong import admission, applier, log, roll_call
 
 DAY: Final = 86_400.0
 PAUSE_SECONDS: Final = 10.0
@@ -103,6 +103,8 @@ def run_strong(seed: int, plan: StrongPlan | None = None) -> Outcome:
     with ExitStack() as stack:
         for module, name, value in limits if plan.small else ():
             stack.enter_context(patch.object(module, name, value))
+        if plan.restores:  # the storm may take a copy just as another region leaves, which nothing shows later
+            stack.enter_context(patch.object(roll_call, "WAIT_SECONDS", math.inf))
         run = _Strong(seed, plan)
         with patch("os.getpid", return_value=1), noticed_errors() as errors, watching(run.log_of_current):
             stack.enter_context(run.journal.watch())
@@ -164,8 +166,7 @@ class _Strong:
             shape=shape,
             silence=0.5,
             replicators=plan.replicators,
-            # A region that went back is noticed for certain only if it waits for both others.
-            settings={"journal_roll_call_seconds": math.inf} if plan.restores else {},
+            settings={},
         )
         cluster.keys.configured = plan.encrypted
         off = random.uniform(-plan.days_apart, plan.days_apart) * DAY
@@ -238,6 +239,14 @@ class _Strong:
         await self._expect("the table is not detached", lambda: (table := self._table(region)) and not table.journal)
         await self._compare([region])
         self._events["detached"] += 1
+
+    def _give_up_lost_copy(self) -> None:
+        """As an operator would: no region waits for one that has lost its copy. The other two have all writes."""
+        for cluster in self._of.values():
+            for journal in owned_journals(cluster) if self.between.lost else ():
+                if journal.awaited_region == self.between.lost:
+                    journal.accept_loss()
+                    self._events["losses accepted"] += 1
 
     async def _storm(self) -> None:
         plan, random, over = self._plan, self._random, asyncio.Event()
@@ -353,10 +362,15 @@ class _Strong:
         while not await request(key):
             if self._history.now() > deadline:
                 raise Failed(f"{region} does not serve:\n{self._describe()}")
+            self._give_up_lost_copy()
             await asyncio.sleep(0.2)
 
     async def _expect(self, otherwise: str, condition: Callable[[], bool]) -> None:
-        if not await until(condition, SETTLED_SECONDS, step=0.1):
+        def holds() -> bool:
+            self._give_up_lost_copy()
+            return condition()
+
+        if not await until(holds, SETTLED_SECONDS, step=0.1):
             raise Failed(f"{otherwise}:\n{self._describe()}")
 
     # --- what the catalogs and replicators show ---

@@ -56,7 +56,7 @@ def test_it_is_logged_once_and_stops_nothing(give, tmp_path, monkeypatch, caplog
 def test_the_endless_roll_call_of_an_earlier_release_stops_no_start(settings, tmp_path):
     (path := tmp_path / "own.toml").write_bytes(format_settings(settings) + b"roll_call_seconds = inf\n")
     assert read_settings(type(settings), [str(path)], {"TRIZONE_ROLL_CALL_SECONDS": "inf"}) == settings
-    assert overridden(settings, {"roll_call_seconds": "inf"}) == settings
+    assert overridden(settings, {"roll_call_seconds": "inf", "journal_roll_call_seconds": "inf"}) == settings
 
 
 @pytest.mark.parametrize("level", [0, 54])

@@ -456,27 +456,37 @@ class RepairReply(_message.Message):
     def __init__(self, links: _Optional[_Iterable[str]] = ..., errors: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class AcceptLossRequest(_message.Message):
-    __slots__ = ("cluster_id",)
+    __slots__ = ("cluster_id", "without")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    WITHOUT_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
-    def __init__(self, cluster_id: _Optional[str] = ...) -> None: ...
+    without: str
+    def __init__(self, cluster_id: _Optional[str] = ..., without: _Optional[str] = ...) -> None: ...
 
 class AcceptLossReply(_message.Message):
-    __slots__ = ("tables", "error")
+    __slots__ = ("tables", "error", "awaited")
     TABLES_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
+    AWAITED_FIELD_NUMBER: _ClassVar[int]
     tables: _containers.RepeatedScalarFieldContainer[str]
     error: str
-    def __init__(self, tables: _Optional[_Iterable[str]] = ..., error: _Optional[str] = ...) -> None: ...
+    awaited: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, tables: _Optional[_Iterable[str]] = ..., error: _Optional[str] = ..., awaited: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class JournalFrame(_message.Message):
-    __slots__ = ("messages",)
+    __slots__ = ("messages", "region", "ticks", "heard_ticks")
     MESSAGES_FIELD_NUMBER: _ClassVar[int]
+    REGION_FIELD_NUMBER: _ClassVar[int]
+    TICKS_FIELD_NUMBER: _ClassVar[int]
+    HEARD_TICKS_FIELD_NUMBER: _ClassVar[int]
     messages: _containers.RepeatedCompositeFieldContainer[JournalMessage]
-    def __init__(self, messages: _Optional[_Iterable[_Union[JournalMessage, _Mapping]]] = ...) -> None: ...
+    region: str
+    ticks: int
+    heard_ticks: int
+    def __init__(self, messages: _Optional[_Iterable[_Union[JournalMessage, _Mapping]]] = ..., region: _Optional[str] = ..., ticks: _Optional[int] = ..., heard_ticks: _Optional[int] = ...) -> None: ...
 
 class JournalMessage(_message.Message):
-    __slots__ = ("journal", "from_voter", "to_voter", "generation", "append", "appended", "vote_request", "vote", "beat", "beat_reply", "submission", "page_request", "page", "flush_counts")
+    __slots__ = ("journal", "from_voter", "to_voter", "generation", "append", "appended", "vote_request", "vote", "beat", "beat_reply", "submission", "page_request", "page", "flush_counts", "awaited", "given_up", "is_out")
     JOURNAL_FIELD_NUMBER: _ClassVar[int]
     FROM_VOTER_FIELD_NUMBER: _ClassVar[int]
     TO_VOTER_FIELD_NUMBER: _ClassVar[int]
@@ -491,6 +501,9 @@ class JournalMessage(_message.Message):
     PAGE_REQUEST_FIELD_NUMBER: _ClassVar[int]
     PAGE_FIELD_NUMBER: _ClassVar[int]
     FLUSH_COUNTS_FIELD_NUMBER: _ClassVar[int]
+    AWAITED_FIELD_NUMBER: _ClassVar[int]
+    GIVEN_UP_FIELD_NUMBER: _ClassVar[int]
+    IS_OUT_FIELD_NUMBER: _ClassVar[int]
     journal: int
     from_voter: int
     to_voter: int
@@ -505,7 +518,10 @@ class JournalMessage(_message.Message):
     page_request: JournalPageRequest
     page: JournalPage
     flush_counts: bytes
-    def __init__(self, journal: _Optional[int] = ..., from_voter: _Optional[int] = ..., to_voter: _Optional[int] = ..., generation: _Optional[int] = ..., append: _Optional[_Union[_members_pb2.Append, _Mapping]] = ..., appended: _Optional[_Union[_replication_pb2.Appended, _Mapping]] = ..., vote_request: _Optional[_Union[_replication_pb2.VoteRequest, _Mapping]] = ..., vote: _Optional[_Union[_replication_pb2.VoteReply, _Mapping]] = ..., beat: _Optional[_Union[JournalBeat, _Mapping]] = ..., beat_reply: _Optional[_Union[JournalBeatReply, _Mapping]] = ..., submission: _Optional[_Union[JournalEntry, _Mapping]] = ..., page_request: _Optional[_Union[JournalPageRequest, _Mapping]] = ..., page: _Optional[_Union[JournalPage, _Mapping]] = ..., flush_counts: _Optional[bytes] = ...) -> None: ...
+    awaited: int
+    given_up: int
+    is_out: bool
+    def __init__(self, journal: _Optional[int] = ..., from_voter: _Optional[int] = ..., to_voter: _Optional[int] = ..., generation: _Optional[int] = ..., append: _Optional[_Union[_members_pb2.Append, _Mapping]] = ..., appended: _Optional[_Union[_replication_pb2.Appended, _Mapping]] = ..., vote_request: _Optional[_Union[_replication_pb2.VoteRequest, _Mapping]] = ..., vote: _Optional[_Union[_replication_pb2.VoteReply, _Mapping]] = ..., beat: _Optional[_Union[JournalBeat, _Mapping]] = ..., beat_reply: _Optional[_Union[JournalBeatReply, _Mapping]] = ..., submission: _Optional[_Union[JournalEntry, _Mapping]] = ..., page_request: _Optional[_Union[JournalPageRequest, _Mapping]] = ..., page: _Optional[_Union[JournalPage, _Mapping]] = ..., flush_counts: _Optional[bytes] = ..., awaited: _Optional[int] = ..., given_up: _Optional[int] = ..., is_out: _Optional[bool] = ...) -> None: ...
 
 class JournalPageRequest(_message.Message):
     __slots__ = ("base", "after", "recheck", "scan")
@@ -546,7 +562,7 @@ class JournalPage(_message.Message):
     def __init__(self, after: _Optional[bytes] = ..., rows: _Optional[_Iterable[_Union[_storage_pb2.RegionalRow, _Mapping]]] = ..., is_last: _Optional[bool] = ..., sources: _Optional[_Iterable[_Union[PageSource, _Mapping]]] = ..., scan: _Optional[int] = ..., verifying: _Optional[bool] = ..., has_passed: _Optional[bool] = ...) -> None: ...
 
 class JournalBeat(_message.Message):
-    __slots__ = ("epoch", "commit", "durable", "applied_by_all", "sent", "lacks_room", "stopped")
+    __slots__ = ("epoch", "commit", "durable", "applied_by_all", "sent", "lacks_room", "stopped", "out")
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     COMMIT_FIELD_NUMBER: _ClassVar[int]
     DURABLE_FIELD_NUMBER: _ClassVar[int]
@@ -554,6 +570,7 @@ class JournalBeat(_message.Message):
     SENT_FIELD_NUMBER: _ClassVar[int]
     LACKS_ROOM_FIELD_NUMBER: _ClassVar[int]
     STOPPED_FIELD_NUMBER: _ClassVar[int]
+    OUT_FIELD_NUMBER: _ClassVar[int]
     epoch: int
     commit: int
     durable: int
@@ -561,7 +578,8 @@ class JournalBeat(_message.Message):
     sent: float
     lacks_room: bool
     stopped: str
-    def __init__(self, epoch: _Optional[int] = ..., commit: _Optional[int] = ..., durable: _Optional[int] = ..., applied_by_all: _Optional[int] = ..., sent: _Optional[float] = ..., lacks_room: _Optional[bool] = ..., stopped: _Optional[str] = ...) -> None: ...
+    out: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, epoch: _Optional[int] = ..., commit: _Optional[int] = ..., durable: _Optional[int] = ..., applied_by_all: _Optional[int] = ..., sent: _Optional[float] = ..., lacks_room: _Optional[bool] = ..., stopped: _Optional[str] = ..., out: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class JournalBeatReply(_message.Message):
     __slots__ = ("epoch", "sent", "follows", "applied", "is_full", "stopped")

@@ -201,7 +201,7 @@ def overridden[S: Settings](settings: S, values: Mapping[str, str]) -> S:
         text = _VARIABLE.sub(lambda found: found[1].lower(), str(error))
         raise CommandError(f"--set: {text}") from error
     for name in values:
-        if getattr(changed, name, None) == math.inf and name != "journal_roll_call_seconds":  # that may never end
+        if getattr(changed, name, None) == math.inf:
             raise CommandError(f"--set: {name} has a wrong value: expected a finite number.")
     return changed
 

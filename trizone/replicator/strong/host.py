@@ -41,6 +41,7 @@ CALL_OVERHEAD: Final = 2 << 10
 SIZE_CHECK_INTERVAL_S: Final = 2.0
 ADMIT_TIMEOUT_S: Final = 2.0
 FULL: Final = "The table's journal has reached journal_bytes_max, because one of its regions does not apply it"
+STANDBY: Final = "This replicator does not run the region's strong tables: name the one that does with --config"
 
 _log = logging.getLogger(__name__)
 
@@ -81,6 +82,20 @@ class JournalHost:
         if self._term is None:
             return [catalog_status(table, standby=True) for table in self._context.catalog.journals().values()]
         return self._term.status()
+
+    def awaited_regions(self) -> list[str]:
+        """Return the regions for which journals wait without a time limit."""
+        journals = self._term.journals.values() if self._term is not None else ()
+        return sorted({each.awaited_region for each in journals} - {""})
+
+    def accept_loss(self, without: str) -> regions_pb2.AcceptLossReply:
+        """Let the journals go on that wait for this region, and name their tables."""
+        if self._term is None:
+            return regions_pb2.AcceptLossReply(error=STANDBY if self._context.catalog.journals() else "")
+        waiting = [each for each in self._term.journals.values() if each.awaited_region == without]
+        for journal in waiting:
+            journal.accept_loss()
+        return regions_pb2.AcceptLossReply(tables=sorted(each.status().table for each in waiting))
 
     async def serve_region(self, stream: Stream) -> None:
         """Serve `Regions/Journal`, the stream of consensus messages from another region, if this is the owner."""
@@ -169,9 +184,12 @@ class _OwnerTerm:
             if (call := self._calls.get((stream, id_))) is not None:
                 call.give_up("The request's client has gone")
 
-    def receive_frame(self, _: BatchedStream, frame: bytes) -> None:
+    def receive_frame(self, _: BatchedStream, encoded: bytes) -> None:
         """Dispatch another region's messages to their journals."""
-        for message in regions_pb2.JournalFrame.FromString(frame).messages:
+        frame = regions_pb2.JournalFrame.FromString(encoded)
+        if not self._context.ticks.hear(frame):
+            return
+        for message in frame.messages:
             if (journal := self.journals.get(message.journal)) is not None:
                 journal.receive(message)
 
@@ -256,6 +274,9 @@ class _OwnerTerm:
         self._follow_catalog()
         for journal in self.journals.values():
             journal.tick()
+        for region, link in self._links.items():  # two idle followers exchange nothing else
+            if link.owner is not None and not link.owner.is_congested:
+                link.owner.send(self._context.ticks.frame(region))
 
     async def _check_size(self) -> None:
         """Update `_is_full`, but only while a journal grows because a region does not apply it.

@@ -81,7 +81,7 @@ class OpenJournal:
         self.roll_call = JournalRollCall(context, table, self.log, self.voter, self._address_and_send)
         self._refill = TableRefill(context, table, self.log, self.applier, self._address_and_send)
         self._voters = dict(zip(table.journal.regions, table.journal.voters, strict=True))
-        self._links = links
+        self._links, self._ticks = links, context.ticks
         self.run(self.writer.run)
         self.run(self._apply)
 
@@ -115,7 +115,7 @@ class OpenJournal:
         """Send a message to another region's owner, or drop it if there is no stream."""
         if (link := self._links.get(region)) is not None and link.owner is not None:
             self.roll_call.add_counts(message)
-            link.owner.send(regions_pb2.JournalFrame(messages=[message]).SerializeToString())
+            link.owner.send(self._ticks.frame(region, [message]))
 
     def is_congested(self, region: str) -> bool:
         """Return whether much is queued on the stream to the region."""
@@ -205,11 +205,16 @@ class OwnedJournal:
             return f"{DISSOLVED}, and it stays in {self.open.survivor}"
         if self.open is not None and (refusal := self.open.refusal):
             return refusal
-        if self._context.clock.boottime() - self._leader_seen_at <= CUT_OFF_TIMEOUT_S:
-            return ""
-        if self.open is not None and (region := self.open.roll_call.missing_region):
-            return f"After a start, this region waits for {region}: start it, or lower journal_roll_call_seconds"
-        return CUT_OFF
+        return "" if self._context.clock.boottime() - self._leader_seen_at <= CUT_OFF_TIMEOUT_S else CUT_OFF
+
+    @property
+    def awaited_region(self) -> str:
+        """The region for which the other two wait without a time limit, or ""."""
+        return self.open.roll_call.awaited_region if self.open is not None else ""
+
+    def accept_loss(self) -> None:
+        """Go on without `awaited_region`, and give up the writes that only it may have."""
+        self._call_open(lambda opened: opened.roll_call.accept_loss())
 
     def add(self, call: StrongCall) -> None:
         """Start a router's call, keep it until the journal is open, or fail it at once if it cannot succeed."""
@@ -337,7 +342,7 @@ class OwnedJournal:
         """Tick the voter, note whether there is a leader and trimming advances, and run the writer's timers."""
         opened.tick()
         core = opened.voter.core
-        if opened.voter.leader:
+        if opened.voter.leader or opened.roll_call.awaited_region:  # an election follows that wait
             self._leader_seen_at = now
         if core.first_position > self._last_position_then:
             self._last_position_then, self._trimmed_at = core.last_position, now

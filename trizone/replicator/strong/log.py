@@ -38,8 +38,8 @@ class JournalLog:
     """The write queue of one copy of a journal.
 
     Its users set three positions, which take effect with the next flush. The voter sets `commit`, and `trim_to`, up to
-    which all regions have applied the journal. The applier sets `applied`. The roll call keeps `heard` and
-    `went_back`, which are saved in the same way.
+    which all regions have applied the journal. The applier sets `applied`. The roll call keeps `heard`,
+    `went_back`, `old_copy` and at times `out`, which are saved in the same way.
     """
 
     def __init__(self, store: JournalStore) -> None:
@@ -47,6 +47,7 @@ class JournalLog:
         self.store = store
         self.commit, self.applied, self.trim_to = head.commit, head.applied, 0
         self.heard, self.went_back = dict(head.heard), head.went_back
+        self.out, self.old_copy = head.out, head.old_copy
         self.stopped = ""
         """The error for puts and updates while the table fills this region's disks. The applier sets it."""
         self._last_change: Callable[[JournalHead], JournalHead] | None = None
@@ -83,6 +84,12 @@ class JournalLog:
         """Request a flush, even without entries."""
         self._flush_needed.set()
 
+    def record_out(self, out: frozenset[int]) -> None:
+        """Request a flush of who is out, if that has changed."""
+        if out != self.out:
+            self.out = out
+            self.save()
+
     def add(self, state: HardState | None, entries: Sequence[Entry]) -> None:
         """Queue a new epoch and vote, if any, and entries that replace those at their positions and all after."""
         self._hard_state = state or self._hard_state
@@ -99,11 +106,12 @@ class JournalLog:
             callback()
 
     def tick(self) -> None:
-        """Request a flush to delete entries, to save `applied`, or to find out whether full disks have room again.
+        """Request a flush to delete entries, to save `applied` or `old_copy`, or to see whether full disks have room.
 
         A restore that undoes an applied entry is noticed only if it also undoes a flush.
         """
-        if self._trimmable or self.applied > self.store.head.applied or self.is_full:
+        head = self.store.head
+        if self._trimmable or self.applied > head.applied or self.old_copy > head.old_copy or self.is_full:
             self._flush_needed.set()
 
     async def run(self, on_flushed: Callable[[int, int], None], on_trim: Callable[[int], None]) -> None:
@@ -173,6 +181,8 @@ class JournalLog:
             commit=self.commit,
             applied=self.applied,
             heard=dict(self.heard),
+            out=self.out,
+            old_copy=self.old_copy,
             went_back=self.went_back,
         )
         rows = (row for entry in entries for row in regions_pb2.JournalEntry.FromString(entry.payload).rows)

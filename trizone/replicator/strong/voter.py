@@ -27,6 +27,7 @@ from trizone.cluster.catalog import convert
 from trizone.cluster.wire import regions_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Journal
+from trizone.replication import partners
 from trizone.replication.effects import Effects, Fetch, HardState
 from trizone.replication.lease import NEVER
 from trizone.replication.membership import Membership
@@ -50,6 +51,11 @@ RESEND_TIMEOUT_S: Final = 1.5
 """Entries and submissions are sent again after this long without an answer."""
 UNCOMMITTED_BYTES_MAX: Final = 64 << 20
 """Above this the leader drops submissions, which their regions send again."""
+RETURNS_MAX: Final = 3
+RETURNS_PERIOD_S: Final = 60.0
+"""Each change of who is out costs a flush. So after `RETURNS_MAX` returns in this time, a flapping region stays out."""
+EPOCHS_SKIPPED: Final = 1 << 20
+"""More elections than a restored copy can have forgotten. Two epochs this far apart show that a loss was accepted."""
 
 
 class VoterHost(Protocol):
@@ -128,7 +134,7 @@ class JournalVoter:
         self.stopped = ""
         """In the second case, that region's error. Every region must apply every entry, so one is enough."""
         self._clock, self._journal, self._log, self._host = context.clock, journal, log, host
-        self._generation = head.generation
+        self._context, self._generation = context, head.generation
         self._regions = dict(zip(journal.voters, journal.regions, strict=True))
         self._contact = _BeatContact([voter for voter in journal.voters if voter != head.voter])
         self.core = Replica(
@@ -142,7 +148,10 @@ class JournalVoter:
             now=self._clock.boottime(),
             contact=self._contact,
             memory_bytes=MEMORY_BYTES,
+            out=head.out,
         )
+        self._review_at = NEVER
+        self._returns = deque([NEVER] * RETURNS_MAX, RETURNS_MAX)  # when it last recorded that nobody is out any more
         self._election_timeout_s = self.core.election_timeout()
         self._admission: tuple[int, JournalAdmission] | None = None  # with the epoch that it is for
         self._deferred: dict[int, regions_pb2.JournalEntry] = {}  # submissions by id, until a new leader may write
@@ -194,8 +203,15 @@ class JournalVoter:
             full = [self._log.is_full, *(each.is_full for each in recent)]
             self.stopped = max([self._log.stopped, *(each.stopped for each in recent)])
             self.lacks_room = bool(self.stopped) or (any(full) and full.count(False) < 2)  # two of three are a majority
+            self._review(now)
             self._beat(now)
         self._log.tick()
+
+    def skip_epochs(self, peer: int) -> None:
+        """Leave behind all epochs that this peer may have won with votes that the copy has forgotten."""
+        core = self.core
+        refusal = VoteReply(peer, core.replica, core.epoch + EPOCHS_SKIPPED, granted=False, pre=True)
+        self._perform(core.step(refusal, self._clock.boottime()))
 
     def receive(self, message: regions_pb2.JournalMessage) -> None:
         """Handle a message from another region."""
@@ -341,6 +357,20 @@ class JournalVoter:
         self._perform(self.core.step(reply, now))
         self._announce()
 
+    def _review(self, now: float) -> None:
+        """Update who is out, if that is due."""
+        if now < self._review_at or not self._context.records_partners:
+            return
+        core, before = self.core, self.core.out
+        self._review_at = now + partners.REVIEW_SECONDS
+        partners.review(core)
+        if before and not core.out:
+            if now - self._returns[0] < RETURNS_PERIOD_S:
+                core.out = before
+            else:
+                self._returns.append(now)
+        self._log.record_out(core.out)
+
     def _announce(self) -> None:
         """Send an extra beat if the leader's commit or durable position has advanced, so followers apply at once."""
         core = self.core
@@ -355,6 +385,7 @@ class JournalVoter:
             epoch=core.epoch, commit=core.commit, durable=core.durable, applied_by_all=self._log.trim_to, sent=sent
         )
         beat.lacks_room, beat.stopped = self.lacks_room, self.stopped
+        beat.out.extend(core.out)
         for peer in self._contact.followers:
             self._send(peer, regions_pb2.JournalMessage(beat=beat))
 
@@ -383,6 +414,8 @@ class JournalVoter:
             self._contact.heard_at, self.lacks_room, self.stopped = now, beat.lacks_room, beat.stopped
             self._log.trim_to = max(self._log.trim_to, beat.applied_by_all)
             self._leader_durable = max(self._leader_durable, (beat.epoch, beat.durable))
+            partners.adopt(core, message.from_voter, beat.out)
+            self._log.record_out(core.out)
             self._perform(core.commit_heard(beat.commit, beat.epoch))
             self._infer_commit()
         if beat.HasField("sent"):

@@ -259,11 +259,11 @@ class ClusterClient:
             raise needs_settings(self.target, "name a replicator's settings with --config")
         return asyncio.run(replicators.repair(self.target, table, trusted))
 
-    def accept_loss(self, region: str) -> regions_pb2.AcceptLossReply:
-        """Let a restored region's global tables serve without waiting for another region."""
+    def accept_loss(self, region: str, without: str = "") -> regions_pb2.AcceptLossReply:
+        """Let a restored region's global tables serve, or else its strong tables that wait for the region `without`."""
         if isinstance(self.target, Endpoint):
             raise needs_settings(self.target, "name a replicator's settings with --config")
-        return asyncio.run(replicators.accept_loss(self.target, region))
+        return asyncio.run(replicators.accept_loss(self.target, region, without))
 
     def _run_file(self) -> RunFile | None:
         """Return the list of processes that `trizone up` has written, or None unless the target is a data directory."""

@@ -89,12 +89,12 @@ async def repair(target: Path | SettingsFiles, table: str, trusted: Sequence[str
     return RepairReply.FromString(await _call(first, "Regions/Repair", request, REPAIR_S))
 
 
-async def accept_loss(target: Path | SettingsFiles, region: str) -> AcceptLossReply:
-    """Have a region's replicator end the waits of its global tables."""
+async def accept_loss(target: Path | SettingsFiles, region: str, without: str) -> AcceptLossReply:
+    """Have a region's replicator end the waits of its global tables, or those of strong tables for `without`."""
     known = {each.region: each for each in _replicators(target)}
     if region not in known:
         raise SetupError(f"Region {region} is not among those that this command can reach: {', '.join(known)}.")
-    request = AcceptLossRequest(cluster_id=known[region].cluster_id)
+    request = AcceptLossRequest(cluster_id=known[region].cluster_id, without=without)
     return AcceptLossReply.FromString(await _call(known[region], "Regions/AcceptLoss", request, REPAIR_S))
 
 
