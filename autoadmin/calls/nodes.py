@@ -78,7 +78,11 @@ class Nodes:
                 notes.extend(check_drain(self._control.situation(draining=place.id), place))
             return with_draining(catalog, place.id, draining=request.change == admin_pb2.NodeRequest.DRAIN)
 
-        await self._control.change(make)
+        try:
+            await self._control.change(make)
+        except NodeRequestRefused:
+            await self._control.confirm()  # the refusal rests on the catalog
+            raise
         place = places[-1]
         _log.info(
             "node %s: %s",

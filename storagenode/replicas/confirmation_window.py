@@ -25,6 +25,11 @@ class ConfirmationWindow:
         self._requested = 0  # the highest ticket that was sent on this connection
         self._unanswered: deque[tuple[int, float]] = deque()  # the ticket and the sending time, oldest first
 
+    @property
+    def patience_s(self) -> float:
+        """The time after which a reply is late."""
+        return min(max(LATE_MIN_S, LATE_ROUND_TRIPS * self.round_trip_s), LATE_MAX_S)
+
     def wants(self, ticket: int) -> bool:
         """Return whether no request covers this ticket yet, and there is room for one."""
         return ticket > self._requested and len(self._unanswered) < REQUESTS_MAX
@@ -53,5 +58,4 @@ class ConfirmationWindow:
         self._renew_due_at()
 
     def _renew_due_at(self) -> None:
-        patience_s = min(max(LATE_MIN_S, LATE_ROUND_TRIPS * self.round_trip_s), LATE_MAX_S)
-        self.due_at = self._unanswered[0][1] + patience_s if self._unanswered else NEVER
+        self.due_at = self._unanswered[0][1] + self.patience_s if self._unanswered else NEVER

@@ -24,6 +24,8 @@ from trizone.storagenode.replicas.links import PeerLink
 
 HELD_BYTES_MAX: Final = 32 << 20
 """The memory of all held answers. Further ones are refused, and their routers retry."""
+LARGE_BYTES, LARGE_SHARE = 64 << 10, 0.75
+"""Large answers get only this share, so that one partition's pages leave room for the gets of the others."""
 ANSWER_BYTES: Final = 1 << 10
 """What a held answer takes besides its reply and request. So their number is bounded too."""
 BUSY_CALLS: Final = 4
@@ -75,7 +77,7 @@ class Confirmations:
         if not unconfirmed:
             deliver()
             return
-        if self._bytes >= HELD_BYTES_MAX:
+        if self._bytes >= HELD_BYTES_MAX * (LARGE_SHARE if size > LARGE_BYTES else 1):
             refuse(unconfirmed[0][0].not_serving())
             return
         answer = _HeldAnswer(deliver, refuse, size + ANSWER_BYTES, calls, len(unconfirmed))
@@ -142,10 +144,14 @@ class Confirmations:
 
     def _ask_one(self, links: list[PeerLink], ticket: int, now: float) -> None:
         """Ask the nearest idle node, unless a reply is on its way. Look again when that would be late."""
+        idle = [link for link in links if link.confirming.due_at == NEVER]
+        nearest = min(idle, key=lambda link: link.confirming.round_trip_s, default=None)
+        if nearest is not None:  # a much slower node's reply is not worth waiting for
+            patience_s = nearest.confirming.patience_s
+            links = [link for link in links if link is nearest or link.confirming.round_trip_s <= patience_s]
         due_at = max(link.confirming.due_at for link in links)
         if due_at <= now:
-            idle = [link for link in links if link.confirming.due_at == NEVER]
-            for link in [min(idle, key=lambda link: link.confirming.round_trip_s)] if idle else links:
+            for link in links if nearest is None else [nearest]:
                 link.request_confirmation(ticket)
             due_at = max(link.confirming.due_at for link in links)
         if due_at > now and self._timer is None:

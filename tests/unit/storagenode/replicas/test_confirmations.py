@@ -18,13 +18,14 @@ PAGE = {"start": b"", "end": b"\xff", "limit": 10}
 CURRENT = {
     "get": GET,
     "query": {"query": storage_pb2.Query(consistent=True, **PAGE)},
+    "query from the leader": {"query": storage_pb2.Query(from_leader=True, **PAGE)},
     "transact_get": {"transact_get": storage_pb2.TransactGet(gets=[GET["get"]])},
     "statistics": {"statistics": storage_pb2.Statistics(current=True)},
     "write": {"delete": storage_pb2.Delete(key=key("missing", 1)), "operation_id": 5},
 }
 EVENTUAL = {
     "get": {"get": storage_pb2.Get(key=key("a", 1))},
-    "query": {"query": storage_pb2.Query(from_leader=True, **PAGE)},
+    "query": {"query": storage_pb2.Query(**PAGE)},
     "statistics": {"statistics": storage_pb2.Statistics()},
 }
 
@@ -124,7 +125,7 @@ async def test_only_the_reply_to_a_later_message_releases_an_answer(kind, knows_
     await site.answer(2, earlier)
     assert not site.results
     await site.answer(2, later)
-    assert site.results == ["item" if kind == "get" else kind]
+    assert site.results == ["item" if kind == "get" else kind.split()[0]]
 
 
 @pytest.mark.parametrize("kind", EVENTUAL)
@@ -214,6 +215,28 @@ async def test_without_replies_the_answers_and_requests_are_bounded(monkeypatch)
     await settle()
     assert site.results == 12 * ["refusal"]
     assert not site.node.peers.confirmations.waiting
+
+
+@in_virtual_time
+async def test_large_answers_leave_room_for_small_ones():
+    site = await Site().start()
+    held, refused = site.node.peers.confirmations, []
+    for size in (*40 * [1 << 20], 100):
+        held.hold({site.hosted: held.ticket(site.hosted)}, pytest.fail, lambda _, size=size: refused.append(size), size)
+    assert set(refused) == {1 << 20}
+
+
+@in_virtual_time
+async def test_under_load_a_slow_followers_open_request_delays_nothing(monkeypatch):
+    site = await Site().start()
+    site.node.peers.link(2).confirming.round_trip_s = 0.015
+    await site.send(GET)
+    assert site.asked(2)
+    await site.answer(3, site.asked(3))
+    monkeypatch.setattr(confirmations, "BUSY_CALLS", 1)
+    await site.send(GET)
+    await site.answer(3, site.asked(3))
+    assert site.results == 2 * ["item"]
 
 
 @in_virtual_time
