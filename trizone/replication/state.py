@@ -23,6 +23,7 @@ type Role = Literal["leader", "follower", "candidate"]
 
 MEMORY_BYTES = 4 * 1024 * 1024
 """Default size of a leader's entry cache for slow peers. Unapplied entries are kept regardless of it."""
+_VERSION_BITS = 32
 IN_SYNC_UNAPPLIED_MAX = 1_000
 """Committed entries that a replica in sync may still have to apply: under load there are always some."""
 
@@ -231,6 +232,19 @@ class State:
         if self.leading is None or ticket.epoch != self.epoch:
             return False
         return self.commit > ticket.position or self.leading.is_confirmed(ticket.number)
+
+    @property
+    def term_token(self) -> int:
+        """A name for its epoch and members, or 0 unless it leads or follows as one of three settled voters.
+
+        If a leader and a follower name the same one after a request has arrived, that confirms the leader too.
+        """
+        is_one_of_three = len(self.voters) == 3 and self.replica in self.voters and not self.membership.joint
+        if self.leader and is_one_of_three and self.membership_committed:
+            token = self.epoch << _VERSION_BITS | self.membership.version
+            if not (self.membership.version >> _VERSION_BITS or token >> 64):
+                return token
+        return 0
 
     def may_await(self, ticket: Ticket, now: float) -> bool:
         """Return whether the ticket may still be confirmed soon: it leads that epoch, and hears a majority."""
