@@ -6,7 +6,6 @@ records which member is out, and after a start waits for its last partner (`triz
 """
 
 import asyncio
-import logging
 from collections.abc import Callable, Iterable
 
 from trizone.autoadmin.consensus.records import MemberRecord
@@ -21,8 +20,6 @@ from trizone.replication import partners
 from trizone.replication.lease import NEVER
 from trizone.replication.replica import Replica
 from trizone.replication.roll_call import RUN_BITS, WAIT_SECONDS
-
-_log = logging.getLogger(__name__)
 
 
 class MemberAttester(Attester):
@@ -92,11 +89,6 @@ class MemberAttester(Attester):
             return frozenset()
         voters = partners.awaited(core, now)
         return voters - self.roll_call.answered or voters
-
-    def go_on_without_awaited(self) -> None:
-        """Give up the changes that only the awaited members may have."""
-        _log.warning("this member goes on without the member for which it has waited")
-        self.doubt.end()
 
     def opened(self, core: Replica) -> None:
         """Have the replica wait for all voters if the disk is known to be an old copy."""

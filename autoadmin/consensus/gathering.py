@@ -247,7 +247,7 @@ class Gathering:
         attester.review(core, now)
         awaited = attester.awaited(now)
         if awaited and (awaited <= attester.roll_call.behind or not member.awaited_addresses):
-            attester.go_on_without_awaited()
+            member.go_on_without_awaited()
 
     def _look_after(self, core: Replica, now: float) -> None:
         """The leader's checks at each heartbeat."""

@@ -13,5 +13,5 @@ async def accept_loss(member: AdminMember, message: bytes) -> bytes:
     awaited = member.awaited_addresses
     if not awaited or set(request.members) != set(awaited):
         return node_pb2.AcceptLossReply(error_message="It no longer waits for those members.").SerializeToString()
-    member.attester.go_on_without_awaited()
+    member.go_on_without_awaited()
     return node_pb2.AcceptLossReply().SerializeToString()

@@ -84,8 +84,7 @@ def go_on_without(parts: NodeParts, nodes: set[int], partitions: set[int] | None
     named = parts.replicas if partitions is None else filter(None, map(parts.replicas.get, sorted(partitions)))
     released = [hosted for hosted in named if hosted.awaited_nodes and nodes.issuperset(hosted.awaited_nodes)]
     for hosted in released:
-        hosted.replica.doubt.end()
-        hosted.touch()
+        hosted.raft.perform(hosted.replica.elections.go_on_without_partner(parts.clock.boottime()))
     if released:
         _log.warning("%d replicas go on without the node for which they have waited", len(released))
     return [hosted.partition_id for hosted in released]

@@ -31,6 +31,7 @@ INTENDED = (
     r"Cluster > \(\) > defaults > strict: False became True",
     r"settings > router > strict: gone",
     r"settings > storagenode > snapshot_log_bytes: gone",
+    r"settings > \w+ > (journal_)?roll_call_seconds: gone",
     r"settings > router > export_needs_recovery: False became True",
     r"settings > router > forward_regions: 'off' became 'refuse'",
     r"--replace-after > default: 300 became None",  # the data directory's value, or else 300

@@ -22,6 +22,8 @@ from trizone.replication.messages import FIRST_OF_EPOCH, Entry, HandOver, VoteRe
 from trizone.replication.state import State
 
 STAND_BACK_TIMEOUTS = 3
+SKIPPED_EPOCHS = (200, 400)
+"""The range of the jump after a partner is given up. Archives take one of 500 or more for a forced recovery."""
 
 
 class Elections:
@@ -94,6 +96,17 @@ class Elections:
         state = self._state
         state.yields_until = now + STAND_BACK_TIMEOUTS * state.timing.election_max
         return self.step_down(now)
+
+    def go_on_without_partner(self, now: float) -> Effects:
+        """End the doubt, and leave behind the epochs that the absent voter may have won with forgotten votes."""
+        self._state.doubt.end()
+        return self.skip_epochs(self._state.random.randrange(*SKIPPED_EPOCHS), now)
+
+    def skip_epochs(self, count: int, now: float) -> Effects:
+        """Enter a much later epoch. If two leaders shared one, their different entries would pass for the same."""
+        effects = EffectsBuilder()
+        transitions.raise_epoch(self._state, self._state.epoch + count, now, effects)
+        return transitions.finish(self._state, effects)
 
     def hand_over(self, to: int, now: float) -> Effects:
         """Stop serving for the rest of this epoch, and order `to` to campaign as soon as it has the whole log.

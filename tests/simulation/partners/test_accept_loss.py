@@ -134,6 +134,24 @@ def test_the_command_gives_up_a_write_that_a_restored_node_lacks():
     run_story(8, story)
 
 
+def test_no_epoch_that_the_holder_has_led_is_used_again():
+    async def story(site):
+        away, holder, restored = sorted(site.cluster.nodes, key=lambda node: not node.hosted_of("items")[0].serving)
+        image = DiskImage(restored)
+        await asyncio.sleep(2 * SAVED_SECONDS)
+        await site.stop(away)
+        await site.put("lost")
+        forgotten = holder.hosted_of("items")[0].replica.epoch
+        await site.stop(holder, restored, site.admin)
+        image.put_on(restored)
+        start(restored, away)
+        await asyncio.sleep(2 * WAIT_SECONDS)
+        assert (await command(site, unsafe=True)).state == "accepted"
+        assert away.hosted_of("items")[0].replica.epoch > forgotten
+
+    run_story(1, story)
+
+
 def test_a_command_just_after_the_start_sees_the_wait():
     @three_servers
     async def story(site):

@@ -23,6 +23,7 @@ from tests.simulation.regions.strong_restores import (
     restore,
     says,
     serves_nothing,
+    trimmed,
     trouble,
     write,
 )
@@ -295,6 +296,23 @@ async def a_region_that_knows_of_its_loss_goes_on_without_the_dead_one(regions):
 
 
 @story
+async def an_accepted_loss_outlasts_a_refill_and_ends_below_the_feature_level(regions):
+    with patch.object(JournalContext, "records_partners", False):
+        copies = await begin(regions)
+        await write(regions, "b")
+        await trimmed(regions)
+        await lose(regions, SOUTH)
+        await restore(regions, copies, WEST)
+        await says(regions, WEST, f"The table waits for {SOUTH}")
+        await accept_loss(regions, WEST, SOUTH)
+        assert await until(lambda: opened(regions, WEST) and not trouble(regions, WEST), 40, step=0.05)
+        await serves(regions, WEST, "ab")
+        start(regions, SOUTH)
+        heads = lambda: [opened(regions, each).log.store.head for each in (EAST, WEST)]  # noqa: E731
+        assert await until(lambda: not any(head.out or head.given_up for head in heads()), 30, step=0.05)
+
+
+@story
 async def a_partner_that_has_lost_its_copy_is_given_up_and_the_table_dissolved(regions):
     await begin(regions)
     await write_without(regions, SOUTH)
@@ -387,7 +405,7 @@ MUTANTS.add(
     "review at any feature level",
     nobody_is_out_below_the_feature_level,
     "an older leader",
-    edited(JournalVoter, "_review", " or not self._context.records_partners", ""),
+    edited(JournalVoter, "_review", "not self._context.records_partners", "False"),
 )
 MUTANTS.add(
     "accept the loss in one region only",
@@ -405,7 +423,7 @@ MUTANTS.add(
     "reuse the epochs of the given-up region",
     the_given_up_region_has_led_an_epoch_that_the_others_do_not_know,
     "does not say",
-    edited(JournalRollCall, "accept_loss", "self._voter.skip_epochs(self._given_up)", "pass"),
+    edited(JournalRollCall, "accept_loss", "self._voter.skip_epochs()", "pass"),
 )
 
 

@@ -39,7 +39,7 @@ class JournalLog:
 
     Its users set three positions, which take effect with the next flush. The voter sets `commit`, and `trim_to`, up to
     which all regions have applied the journal. The applier sets `applied`. The roll call keeps `heard`,
-    `went_back`, `old_copy` and at times `out`, which are saved in the same way.
+    `went_back`, `old_copy`, `given_up` and at times `out`, which are saved in the same way.
     """
 
     def __init__(self, store: JournalStore) -> None:
@@ -47,7 +47,7 @@ class JournalLog:
         self.store = store
         self.commit, self.applied, self.trim_to = head.commit, head.applied, 0
         self.heard, self.went_back = dict(head.heard), head.went_back
-        self.out, self.old_copy = head.out, head.old_copy
+        self.out, self.old_copy, self.given_up = head.out, head.old_copy, head.given_up
         self.stopped = ""
         """The error for puts and updates while the table fills this region's disks. The applier sets it."""
         self._last_change: Callable[[JournalHead], JournalHead] | None = None
@@ -182,6 +182,7 @@ class JournalLog:
             applied=self.applied,
             heard=dict(self.heard),
             out=self.out,
+            given_up=self.given_up,
             old_copy=self.old_copy,
             went_back=self.went_back,
         )

@@ -85,7 +85,11 @@ class JournalRollCall:
         self._given_up = 0  # that peer, once an operator has ended the wait for it
         self._barrier = regions_pb2.JournalEntry(id=context.new_id(), region=context.settings.region)
         voter.core.doubt = _LastingDoubt() if head.went_back else self._counts.new_doubt()
-        if head.generation >> RUN_BITS == 1:  # a new copy has missed nothing in the region's earlier restores
+        if head.went_back and head.given_up:  # it has started over since the loss was accepted
+            self._stop_waiting()
+        if (
+            head.generation >> RUN_BITS == 1 and not head.went_back
+        ):  # a new copy has missed nothing in the region's earlier restores
             log.old_copy = self._ticks.stored.old_copy
 
     @property
@@ -163,6 +167,9 @@ class JournalRollCall:
             return False
         self._distrust_old_copy()
         self._heard_at[peer], self._awaited_by[peer] = self._clock.boottime(), message.awaited
+        if peer == self._log.given_up:
+            self._log.given_up = 0
+            self._log.save()
         if peer == self._silent:
             self._silent = self._given_up = 0
         elif message.given_up and message.given_up == self._silent and not self._given_up:
@@ -173,6 +180,8 @@ class JournalRollCall:
             if self._unknown_epochs.pop(peer, None):
                 return True
         if message.HasField("vote_request"):
+            if head.went_back:  # its log is too old to tell whether the candidate's record is the newer one
+                message.vote_request.voter_is_out = False
             # A contradicted copy has forgotten nothing, so it may vote. A marked peer's vote counts only with its own.
             return self._may_vote or not message.vote_request.epoch
         return self.is_admitted and not (message.is_out and self._discard_given_up(message))
@@ -181,11 +190,15 @@ class JournalRollCall:
         """Go on without `awaited_region`, which there must be, and tell the third region to do the same."""
         _log.warning("an operator lets the journal of %s go on without %s", self._name, self._peers[self._silent])
         core, self._given_up = self._voter.core, self._silent
+        self._stop_waiting()
+        self._log.given_up = self._given_up
+        self._log.out = core.out = frozenset({self._given_up})
+        self._voter.skip_epochs()
+
+    def _stop_waiting(self) -> None:
         self._unknown_epochs.clear()
         self._counts.is_waiting = False
-        core.doubt = Doubt()
-        self._log.out = core.out = frozenset({self._given_up})
-        self._voter.skip_epochs(self._given_up)
+        self._voter.core.doubt = Doubt()
 
     def skip_trimmed(self, message: regions_pb2.JournalMessage) -> None:
         """Continue the copy where the leader's begins, after the voter has rejected the Append in this message.

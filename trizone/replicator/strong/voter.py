@@ -207,11 +207,13 @@ class JournalVoter:
             self._beat(now)
         self._log.tick()
 
-    def skip_epochs(self, peer: int) -> None:
-        """Leave behind all epochs that this peer may have won with votes that the copy has forgotten."""
-        core = self.core
-        refusal = VoteReply(peer, core.replica, core.epoch + EPOCHS_SKIPPED, granted=False, pre=True)
-        self._perform(core.step(refusal, self._clock.boottime()))
+    def skip_epochs(self) -> None:
+        """Leave behind all epochs that a peer may have won with votes that the copy has forgotten.
+
+        The jump is random, since the same copy may be restored twice.
+        """
+        count = EPOCHS_SKIPPED * self.core.random.randrange(1, EPOCHS_SKIPPED)
+        self._perform(self.core.elections.skip_epochs(count, self._clock.boottime()))
 
     def receive(self, message: regions_pb2.JournalMessage) -> None:
         """Handle a message from another region."""
@@ -358,12 +360,14 @@ class JournalVoter:
         self._announce()
 
     def _review(self, now: float) -> None:
-        """Update who is out, if that is due."""
-        if now < self._review_at or not self._context.records_partners:
+        """Update who is out, if that is due. Below the feature level, only an accepted loss puts a region out."""
+        if now < self._review_at:
             return
         core, before = self.core, self.core.out
         self._review_at = now + partners.REVIEW_SECONDS
         partners.review(core)
+        if not self._context.records_partners:
+            core.out &= before
         if before and not core.out:
             if now - self._returns[0] < RETURNS_PERIOD_S:
                 core.out = before
