@@ -31,37 +31,39 @@ class SecondedRound:
 
     def __init__(self, partitions: Mapping[int, Sequence[Partition]]) -> None:
         self._asked: defaultdict[int, list[int]] = defaultdict(list)
-        self._seconded: set[int] = set()
+        self._followers: dict[int, set[int]] = {}  # the nodes that are asked, by the node of a seconded group
         for leader, led in partitions.items():
             places = [(place.node, partition.id) for partition in led for place in partition.replicas]
             if all(node in partitions for node, _ in places):
-                self._seconded.add(leader)
+                self._followers[leader] = {node for node, _ in places} - {leader}
                 for node, partition_id in places:
                     if node != leader:
                         self._asked[node].append(partition_id)
-        self._unanswered = len(partitions)
+        self._unanswered = set(partitions)
         self._seconds: _Tokens = set()
-        self._held: list[tuple[_Tokens, storage_pb2.Reply | ApiError, Finish]] = []
+        self._held: list[tuple[int, _Tokens, storage_pb2.Reply | ApiError, Finish]] = []
 
     def join(self, node: int, gets: storage_pb2.Gets, finish: Finish) -> Finish:
         """Add this round's questions to the node's request. Return what takes its result in place of `finish`."""
-        gets.is_seconded = node in self._seconded
+        gets.is_seconded = node in self._followers
         gets.to_second.extend(self._asked[node])
-        return partial(self._answered, gets, finish)
+        return partial(self._answered, node, gets, finish)
 
-    def _answered(self, gets: storage_pb2.Gets, finish: Finish, result: storage_pb2.Reply | ApiError) -> None:
-        """Finish the groups whose leaders are confirmed by now. After the last result, the others fail."""
-        self._unanswered -= 1
+    def _answered(
+        self, node: int, gets: storage_pb2.Gets, finish: Finish, result: storage_pb2.Reply | ApiError
+    ) -> None:
+        """Finish the groups whose leaders are confirmed by now. One fails once all its followers have answered."""
+        self._unanswered.discard(node)
         needed: _Tokens = set()
         if not isinstance(result, ApiError):
             reply = result.items
             self._seconds.update(zip(gets.to_second, reply.seconds, strict=False))
             needed = {each for each in zip(gets.partitions, reply.unconfirmed, strict=False) if each[1]}
-        held, self._held = [*self._held, (needed, result, finish)], []
-        for tokens, kept, done in held:
+        held, self._held = [*self._held, (node, needed, result, finish)], []
+        for leader, tokens, kept, done in held:
             if tokens <= self._seconds:
                 done(kept)
-            elif self._unanswered:
-                self._held.append((tokens, kept, done))
+            elif self._unanswered & self._followers[leader]:
+                self._held.append((leader, tokens, kept, done))
             else:
                 done(_UNSECONDED)

@@ -54,7 +54,9 @@ def define_regions(regions: Parser) -> None:
     )
     accept.add_argument("restored", metavar="region", help="the region that waits, as after a restore")
     accept.add_argument(
-        "--without", metavar="REGION", help="let strong tables go on without this region, and lose what only it has"
+        "--without",
+        metavar="REGION",
+        help="let strong tables go on without this region, and lose what only it has (default: they keep waiting)",
     )
     add_target(accept, config="a replicator's settings")
     add_target(trust, config="a replicator's settings")

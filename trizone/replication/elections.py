@@ -22,8 +22,8 @@ from trizone.replication.messages import FIRST_OF_EPOCH, Entry, HandOver, VoteRe
 from trizone.replication.state import State
 
 STAND_BACK_TIMEOUTS = 3
-SKIPPED_EPOCHS = (200, 400)
-"""The range of the jump after a partner is given up. Archives take one of 500 or more for a forced recovery."""
+SKIPPED_EPOCHS = (60, 160)
+"""The range of the jump after a partner is given up. Three may add up, and archives take 500 for a forced recovery."""
 
 
 class Elections:

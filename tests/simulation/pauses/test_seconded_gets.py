@@ -1,10 +1,12 @@
 """A router that sends gets to all nodes at once has them confirm each other's leaders, and stays current with that."""
 
 import asyncio
+from math import inf
 from unittest.mock import patch
 
 import pytest
 
+from tests.simulation.cold.pages import Coldness, cold_pages
 from tests.simulation.pauses.test_costs import ONE_WAY_S, round_trips
 from tests.simulation.pauses.world import NEW, OLD, TABLE, credit_of, pause_of, run
 from tests.support.mutants.patches import edited
@@ -61,6 +63,26 @@ def test_a_slow_node_delays_only_its_own_keys():
         return set(await asyncio.gather(*map(round_trips, gets)))
 
     assert run(story, partitions=3) == {0, 2}
+
+
+def test_the_cold_pages_of_its_followers_do_not_delay_a_group():
+    async def story(world):
+        await begin(world)
+        warm, *cold = world.cluster.nodes
+        for node in world.cluster.nodes:
+            for hosted in node.hosted_of(TABLE):
+                hosted.store.pages.is_warm = node is warm
+                if node is not warm:
+                    hosted.store.pages.evict()
+        world.here.router.turn_s = 0.005
+        with coldness.of(cold[0].disk).of(inf), coldness.of(cold[1].disk).of(inf):
+            calls = (world.here.call("GetItem", TableName=TABLE, Key=key, ConsistentRead=True) for key in KEYS)
+            done, waiting = await asyncio.wait(map(asyncio.ensure_future, calls), timeout=0.1)
+        await asyncio.gather(*waiting)
+        return bool(done), bool(waiting)
+
+    with cold_pages(Coldness(kept_s=100)) as coldness:
+        assert run(story, partitions=3) == (True, True)
 
 
 def read_after_a_pause():

@@ -4,6 +4,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from trizone.cluster.catalog.topology import Topology
 from trizone.dynamo.errors import ApiError
 from trizone.replicator.strong.store import JournalHead, JournalStore
 
@@ -11,7 +12,8 @@ from trizone.replicator.strong.store import JournalHead, JournalStore
 async def test_entries_after_a_hidden_one_do_not_take_its_position():
     entry = {"epoch": {"N": "1"}, "kind": {"N": "0"}, "payload": {"B": ""}}
     rows = [entry | {"name": {"S": f"log/{7:016x}/{position:016x}"}} for position in (1, 2, 3)]
-    store = JournalStore(Mock(rows=Mock(page=AsyncMock(return_value=rows))), JournalHead(7, 1, (1, 1)), 5)
+    context = Mock(rows=Mock(page=AsyncMock(return_value=rows)), catalog=Mock(topology=Topology()))
+    store = JournalStore(context, JournalHead(7, 1, (1, 1)), 5)
     assert [each.position for each in await store.read(1, 3)] == [1, 2, 3]
     del rows[1]
     with pytest.raises(ApiError, match="hides an entry"):
