@@ -41,8 +41,8 @@ class LogForgotten(LogBroken):
 
     def __init__(self, evidence: str) -> None:
         super().__init__(
-            f"its disk is damaged, or was restored from an older copy ({evidence}). If the other nodes are intact, "
-            f"{LogCorrupt.REMEDY}. If the other nodes have lost data too, as in the copy of a running cluster, "
+            f"its disk is damaged, or was restored from an older copy ({evidence}). If the other nodes are up and "
+            f"intact, {LogCorrupt.REMEDY}. If the other nodes have lost data too, as in the copy of a running cluster, "
             "keep the folder and see `trizone node recover --help`"
         )
 

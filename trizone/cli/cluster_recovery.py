@@ -118,7 +118,7 @@ class RecoveryPrinter:
 
     def _losses(self, losses: Sequence[PartitionLoss]) -> None:
         if not losses:
-            print("Every partition has kept its majority, so no write is lost.")
+            print("Every partition has kept its majority.")
             return
         groups = defaultdict(list)
         for loss in sorted(losses, key=_worst_first):

@@ -23,7 +23,7 @@ from trizone.replication.state import State
 
 STAND_BACK_TIMEOUTS = 3
 SKIPPED_EPOCHS = (60, 160)
-"""The range of the jump after a partner is given up. Three may add up, and archives take 500 for a forced recovery."""
+"""The range of the jump after an accepted loss. Three may add up, and archives take 500 for a forced recovery."""
 
 
 class Elections:
@@ -100,6 +100,10 @@ class Elections:
     def go_on_without_partner(self, now: float) -> Effects:
         """End the doubt, and leave behind the epochs that the absent voter may have won with forgotten votes."""
         self._state.doubt.end()
+        return self.skip_forgotten_epochs(now)
+
+    def skip_forgotten_epochs(self, now: float) -> Effects:
+        """Leave behind the epochs in which a replica that has lost data may have voted."""
         return self.skip_epochs(self._state.random.randrange(*SKIPPED_EPOCHS), now)
 
     def skip_epochs(self, count: int, now: float) -> Effects:

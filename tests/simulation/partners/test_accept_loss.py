@@ -12,6 +12,7 @@ import pytest
 from tests.simulation.harness.cluster import CLUSTER_ID
 from tests.simulation.harness.copies import DiskImage
 from tests.simulation.identity.world import SAVED_SECONDS, run_story, shaped
+from tests.simulation.recovery_command.steps import is_refused, recover
 from tests.support.waiting import until
 from trizone.cli.report import show
 from trizone.cluster.clients.accepted_loss import COMMAND, MEMBER_METHOD, NODE_METHOD
@@ -148,6 +149,40 @@ def test_no_epoch_that_the_holder_has_led_is_used_again():
         await asyncio.sleep(2 * WAIT_SECONDS)
         assert (await command(site, unsafe=True)).state == "accepted"
         assert away.hosted_of("items")[0].replica.epoch > forgotten
+
+    run_story(1, story)
+
+
+def test_a_holder_keeps_its_writes_apart_after_a_stopped_node_has_accepted_their_loss():
+    async def story(site):
+        away, holder, restored = sorted(site.cluster.nodes, key=lambda node: not node.hosted_of("items")[0].serving)
+        image = DiskImage(restored)
+        await site.stop(away)
+        await site.put("lost")
+        await asyncio.sleep(SAVED_SECONDS)
+        await site.stop(holder, restored)
+        image.put_on(restored)
+        identity.accept_loss(restored.disk, "data", CLUSTER_ID)
+        start(restored, away)
+        await asyncio.sleep(2 * WAIT_SECONDS)
+        await site.put("later")
+        holder.log_is_damaged = True  # so the simulation lets it stop
+        holder.start()
+        assert await until(lambda: holder.needs_new_disk, 30), "two histories pass for one"
+        assert await site.keys() == {"old", "later"}
+
+    run_story(1, story)
+
+
+def test_a_recovery_says_that_it_ends_the_wait():
+    @three_servers
+    async def story(site):
+        (_, member), _, _ = await reach_the_wait(site)
+        await is_refused(site, f"Auto-admin waits for its member.*{COMMAND}", "node-a", unsafe=False)
+        member.start()
+        assert await until(lambda: site.cluster.auto_admin.service.serving, 10)
+        plan = await recover(site, "node-a", unsafe=False)
+        assert "Replicas wait for node-a, which may alone have acknowledged writes" in " ".join(plan.advice)
 
     run_story(1, story)
 

@@ -118,7 +118,7 @@ def remedy_for(wait: PartnerWait) -> str:
         return f"There is an answer from {awaited}. If the wait lasts, check the network between them, and their logs."
     start = f"Start {awaited}, which ends the wait with no loss."
     if wait.state == "no majority":
-        return f"{start} Too few others run to go on without that."
+        return f"{start} Going on without it needs two zones, so start the third first."
     return f"{start} If that is impossible, `{COMMAND}` accepts the loss."
 
 
