@@ -130,6 +130,8 @@ async def pause_of(cluster, leader, *beside):
     network.hold(
         [*links_from([leader], peers), *links_from([each for each in cluster.auto_admins if each not in here], beside)]
     )
+    # A write that waited in its queue would get an entry in its log, and that holds back the answers to later ones.
+    network.hold(links_from([each for each in cluster.routers if each not in here], [leader]))
     with paused(here):
         yield
     cluster.start_work(hear_late())
