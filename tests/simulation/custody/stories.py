@@ -327,8 +327,9 @@ async def full_disk(scene: Scene) -> None:
 
     await _write_ahead(scene)
     scene.faults.enter_context(patch.object(Environment, "_transact", needs_old_pages))
-    for _ in range(2):
-        await _write_ahead(scene)
+    for attempt in range(20):  # a checkpoint may catch up just before a node's write
+        if attempt < 2 or len(refused) < len(scene.nodes):
+            await _write_ahead(scene)
     assert len(refused) == len(scene.nodes)
     for member in scene.nodes:
         member.disk.fill(0)
