@@ -24,6 +24,7 @@ from trizone.replication.roll_call import WAIT_SECONDS
 from trizone.storagenode.core import identity
 from trizone.toolkit.client.findings import causes_of
 
+pytestmark = pytest.mark.extended
 three_servers = shaped(auto_admins=3)
 
 

@@ -7,6 +7,7 @@ from tests.simulation.partners import stories
 from tests.support.mutants.patches import edited, replaced
 from tests.support.mutants.registry import Mutants
 from tests.support.mutants.suites import MutantTests
+from tests.support.tiers import tiered
 from trizone.autoadmin.consensus.attester import MemberAttester
 from trizone.cluster.flush_counts import Attester
 from trizone.cluster.partner_file import PartnerFile
@@ -16,14 +17,18 @@ from trizone.replication.roll_call import RollCall
 from trizone.storagenode.replicas import registry, roll_call
 from trizone.storagenode.replicas.partners import NodePartners
 
-pytestmark = pytest.mark.extended
-
+CITED = [
+    stories.a_server_is_restored_beside_one_that_was_out,
+    stories.a_last_frame_is_damaged_beside_a_server_that_was_out,
+    stories.one_zone_is_dead_and_the_others_restart_together_and_in_turns,
+    stories.all_lose_power_and_one_zone_stays_away,
+]
 GOES_ON, ADMIN_GOES_ON, OUTAGE = "they go on without", "auto-admin goes on without", "a failure is an outage"
 MUTANTS = Mutants(run_story)
 _add = MUTANTS.add
 
 
-@pytest.mark.parametrize("story", stories.STORIES, ids=lambda story: story.__name__)
+@pytest.mark.parametrize("story", tiered(extended=CITED, rotating=stories.STORIES), ids=lambda story: story.__name__)
 def test_no_acknowledged_write_is_left_behind(story):
     run_story(1, story)
 
