@@ -127,8 +127,17 @@ class _Swarm(ItemScenario):
         for zone in ZONES:
             if not all(each.node and each.node.address for each in cluster.nodes if each.zone != zone):
                 continue
+            if self._is_last_partner(zone):
+                continue
             if not is_indispensable(cluster, zone) and (zone == storm.unlucky_zone or (keeps_logs and self._overlap())):
                 yield zone
+
+    def _is_last_partner(self, zone: str) -> bool:
+        """Whether a restarted replica needs the zone, because the third has not caught up after its own failure."""
+        nodes = topology_of(self.cluster).nodes
+        restarted = (hosted for node in self.cluster.nodes if node.zone != zone for hosted in node.hosted_all())
+        partners = {each.node_of(it) for each in restarted if each.replica.out for it in each.replica.needed_voters}
+        return any(nodes[node].zone == zone for node in partners & nodes.keys())
 
     def _overlap(self) -> bool:
         """Whether any replica's state and any other's log add up to all data, since the unlucky one may be damaged."""
