@@ -93,9 +93,12 @@ async def a_server_is_restored_beside_one_that_was_out(site):
     restore(restored, copy)
     switch_on(*restored, *third)
     assert not await until(lambda: admin_serves(site), BEYOND_THE_WAIT_S, 0.25), "auto-admin goes on without the holder"
-    await waits_for(site, holder)
+    try:
+        await waits_for(site, holder)
+    finally:  # the holder proves the restored member's loss, which must not hide another finding
+        failures, site.cluster.failures[:] = list(site.cluster.failures), []
     assert site.topology.table_named("later")
-    assert "move the folder" in site.cluster.failures.pop()  # the holder has proved the restored member's loss
+    assert ["move the folder" in each for each in failures] == [True]
 
 
 @story()

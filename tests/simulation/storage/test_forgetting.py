@@ -31,6 +31,7 @@ from trizone.replication.roll_call import RollCall
 from trizone.storagenode.control.replica_reports import problem_of
 from trizone.storagenode.core.identity import accept_loss
 from trizone.storagenode.replicas import peers
+from trizone.storagenode.replicas.partners import NodePartners
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.storage.stop_files import UNSTEADY_MAX
 
@@ -42,6 +43,7 @@ MUTANTS.add(
     Case("last frame: body flipped", "own count", takes_checkpoints=False),
     "acknowledged items are lost",
     replaced(FlushCounts, "loss", lambda *_: ""),
+    replaced(NodePartners, "_review", lambda *_: None),  # the wait for a partner would prevent the loss too
 )
 MUTANTS.add(
     "counts stay in memory",
@@ -60,6 +62,7 @@ MUTANTS.add(
     Case(evidence="peer"),
     "acknowledged items are lost",
     replaced(Peers, "_greet", lambda *_: None),
+    replaced(NodePartners, "_tell", lambda *_: None),  # those frames carry the counts too
 )
 MUTANTS.add(
     "votes are never doubtful",
