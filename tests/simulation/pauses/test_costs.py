@@ -6,21 +6,10 @@ from unittest.mock import patch
 import pytest
 
 from tests.simulation.harness import linked_regions
-from tests.simulation.pauses.world import NEW, OLD, TABLE, item, run
+from tests.simulation.pauses.world import NEW, OLD, ONE_WAY_S, TABLE, item, round_trips, run
 from tests.simulation.regions.strong_steps import REGIONS, make_strong, put
 from trizone.cluster.internal_rows import InternalRows
 from trizone.replication.tickets import TicketCounter
-
-ONE_WAY_S = 0.02
-"""Between any two nodes or members of auto-admin. All other hops of a request together take less."""
-
-
-async def round_trips(request):
-    """Return how many round trips between zones a request takes."""
-    now = asyncio.get_running_loop().time
-    began = now()
-    await request
-    return int((now() - began) / (2 * ONE_WAY_S))
 
 
 async def set_apart(world):

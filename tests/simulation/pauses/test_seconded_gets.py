@@ -7,8 +7,7 @@ from unittest.mock import patch
 import pytest
 
 from tests.simulation.cold.pages import Coldness, cold_pages
-from tests.simulation.pauses.test_costs import ONE_WAY_S, round_trips
-from tests.simulation.pauses.world import NEW, OLD, TABLE, credit_of, pause_of, run
+from tests.simulation.pauses.world import NEW, OLD, ONE_WAY_S, TABLE, credit_of, pause_of, round_trips, run
 from tests.support.mutants.patches import edited
 from tests.support.mutants.registry import Mutants
 from tests.support.mutants.suites import CheapMutantTests

@@ -20,6 +20,16 @@ TABLE = "accounts"
 OLD, NEW = 10, 1010
 ALONE_S = 0.06
 """The time between two steps of waking. All of them together take less than a lease."""
+ONE_WAY_S = 0.02
+"""Between any two nodes or members of auto-admin. All other hops of a request together take less."""
+
+
+async def round_trips(request):
+    """Return how many round trips between zones a request takes."""
+    now = asyncio.get_running_loop().time
+    began = now()
+    await request
+    return int((now() - began) / (2 * ONE_WAY_S))
 
 
 def key(name):
