@@ -208,6 +208,7 @@ async def test_each_loop_of_a_storage_node_is_essential(tmp_path, monkeypatch):
     monkeypatch.setattr(services.StorageNode, "run", run_watched)
     async with Services("us-east-1", tmp_path) as cluster:
         others = cluster.nodes[1:]
+        await eventually_async(lambda: cluster.nodes[0].parts.guard.is_upgraded)  # the loop that marks it then ends
         names = [name for name, running in loops.running.items() if running]
         assert len(names) > 10
         for name in names:
