@@ -63,6 +63,7 @@ from trizone.cluster.catalog.splits import SPLIT_METHOD
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.clients.accepted_loss import MEMBER_METHOD as ACCEPT_LOSS_METHOD
 from trizone.cluster.clients.archive import METHOD as ARCHIVE_METHOD
+from trizone.cluster.encryption.folder_state import FolderState
 from trizone.cluster.encryption.key_ring import KeyRing, key_ring_of
 from trizone.cluster.identity.checked_transport import CheckedTransport
 from trizone.cluster.net.link_probes import ADMIN_PROBE, echo
@@ -139,6 +140,7 @@ class AutoAdmin:
         self.admission = Admission(self._control, clock)
         self.expiring_certificates: Callable[[], list[common_pb2.ExpiringCertificate]] = list
         self.active_faults: Callable[[], list[admin_pb2.ActiveFault]] = list
+        self.folder_state: Callable[[], FolderState] = lambda: FolderState.UNAVAILABLE
         """Returns this process's certificates whose renewal is due, for the status."""
         self._certificates = CertificateReports()
         self._links = LinkReports(transport, name, settings.others)

@@ -9,6 +9,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
+from trizone.cluster.encryption.folder_state import FolderState
 from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.files import replace_file
@@ -36,6 +37,11 @@ class PlainData:
         elif is_new:
             self._write_marker(self.findings)
             self.is_gone = True
+
+    @property
+    def folder_state(self) -> FolderState:
+        """How far the kernel encrypts the node's files."""
+        return FolderState.UNAVAILABLE
 
     def found(self) -> bool:
         """Record that plain data is on the disk, or about to be written. Return whether `remove_marker` must follow."""
