@@ -52,7 +52,7 @@ def _essence(manifest: TableManifest) -> object:
     """Return the manifest's contents for a comparison, without what changes while the table is idle."""
     marks = {partition: cursor.mark for partition, cursor in manifest.cursors.items()}
     states = manifest.recovery_since, manifest.inherited, manifest.miscounted, manifest.keys, manifest.timeline
-    return manifest.runs, manifest.snapshots, manifest.older, manifest.earlier, marks, states
+    return manifest.runs, manifest.snapshots, manifest.older, manifest.earlier, marks, states, manifest.shows_checksums
 
 
 class TableWriter:

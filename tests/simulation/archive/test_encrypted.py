@@ -10,14 +10,18 @@ from tests.simulation.archive.stories import DAY_S, advance, parted, problems, r
 from tests.simulation.checkers.plain_data import plain_objects
 from tests.simulation.checkers.restores import recovery_request, table_request
 from tests.simulation.harness.keys import OTHER_KEYS, REFUSED
-from tests.simulation.scenarios.histories import TABLE
+from tests.simulation.scenarios.histories import TABLE, ClusterCopy
 from tests.support.encrypted_tables import under
 from trizone.autoadmin.archive.read_back import ReadBack
 from trizone.autoadmin.archive.snapshot import SnapshotCopy
 from trizone.autoadmin.archive.upkeep import Upkeep
 from trizone.cluster.archive.catalog_copy import copy_of
+from trizone.cluster.archive.encoding import decode_document
 from trizone.cluster.archive.folder import TableFolder
+from trizone.cluster.archive.manifest import TableManifest
 from trizone.cluster.archive.records import BACKUPS
+from trizone.cluster.catalog.topology import Topology
+from trizone.cluster.features import Feature
 from trizone.operator_tools.backup.verify import ArchiveCheck
 
 pytestmark = pytest.mark.extended
@@ -270,3 +274,77 @@ def test_a_deletion_waits_for_the_first_encrypted_snapshot(monkeypatch, locked):
         assert all(each.is_sealed for each in (await folder.contents(backup.source)).runs)
 
     run(story)
+
+
+def plain_checksums(objects, kinds=("/manifests/", "/retired/")):
+    """The checksums of changes that anybody can read in the stored manifests."""
+    stored = [(key, data) for key, data in objects.items() if data and any(kind in key for kind in kinds)]
+    manifests = [decode_document(key, data, TableManifest) for key, data in stored]
+    assert any(cursor.mark for each in manifests for cursor in each.cursors.values())
+    return [cursor.mark_crc for each in manifests for cursor in each.cursors.values() if cursor.mark_crc]
+
+
+def test_no_manifest_ever_shows_the_checksum_of_an_encrypted_change():
+    async def story(copy, objects):
+        await copy.note_moment()
+        for step in (copy.split, copy.fail_over, copy.back_up):
+            await copy.write()
+            await copy.note_moment()
+            assert plain_checksums(objects) == []
+            await step()
+        assert plain_checksums(objects) == []
+
+    run_encrypted(story)
+
+
+def test_an_idle_table_loses_its_plain_checksums_once_the_upgrade_is_finished():
+    async def story(copy, objects):
+        with patch.object(Topology, "enabled", lambda _, feature: feature < Feature.SEALED_MARKS):
+            await copy.note_moment()
+            await copy.write()
+            await copy.note_moment()
+            await asyncio.sleep(3)
+            assert plain_checksums(objects)
+        await copy.expect(lambda: not plain_checksums(objects, ["/manifests/"]), "rewrite both manifests")
+        await copy.write()
+        await copy.note_moment()
+        for moment in copy.moments:
+            assert await at(copy, moment) == moment[1]
+
+    run_encrypted(story)
+
+
+@pytest.mark.parametrize("locked", [False, True])
+def test_a_rollback_that_only_the_encrypted_checksum_shows_is_noticed(locked):
+    """Both histories have a change at the same position, and the catalog knows the archive's last claim."""
+
+    async def put(copy, version):
+        copy.items["last"] = version
+        await copy.call("PutItem", TableName=TABLE, Item={"id": {"S": "last"}, "version": {"N": version}})
+
+    async def story(original, _objects):
+        await original.call("UpdateTable", TableName=TABLE, SSESpecification=under(FIRST))
+        await original.note_moment()
+        await asyncio.sleep(3)
+        rolled_back = ClusterCopy(original.world, "rolled back", original)
+        try:
+            await put(original, "1")
+            await asyncio.sleep(3)
+            root = original.root.name
+            await original.stop()
+            original.world.store.available = False
+            await rolled_back.start()
+            for version in range(2, 6):
+                await put(rolled_back, str(version))
+            await set_locked(rolled_back, locked=locked)
+            original.world.store.available = True
+            await asyncio.sleep(5)  # a locked table's manifest is written again, without its key
+            await set_locked(rolled_back, locked=False)
+            await rolled_back.expect(lambda: rolled_back.root.name != root, "fork")
+            assert "that its log lacks" in rolled_back.root.fork.reason
+            await rolled_back.note_moment()
+            assert await at(rolled_back, rolled_back.moments[-1]) == rolled_back.items
+        finally:
+            await rolled_back.cluster.close()
+
+    run_encrypted(story, partitions=1)

@@ -106,6 +106,7 @@ class Cursor(msgspec.Struct, frozen=True, omit_defaults=True):
     mark: int = 0
     """The position of the last change row, or where reading began. With `mark_crc`, it identifies the log's history."""
     mark_crc: int = 0
+    """The checksum of that row. 0 if there is none, or if the manifest has it in `sealed_marks`."""
     inherited: bool = False
     """A fork has not yet compared it with its own log."""
 
@@ -174,6 +175,13 @@ class TableManifest(msgspec.Struct, frozen=True, omit_defaults=True):
     """The scrub that is under way has verified the runs from this name on."""
     unfinished: UnfinishedSnapshot | None = None
     """The snapshot that the next leader goes on with. The changes have no gap since it began."""
+    sealed_marks: bytes = b""
+    """The cursors' checksums, encrypted (marks.py)."""
+
+    @property
+    def shows_checksums(self) -> bool:
+        """Whether a cursor has the checksum of a plain change."""
+        return any(cursor.mark_crc for cursor in self.cursors.values())
 
     @property
     def times(self) -> Timeline:
@@ -300,7 +308,9 @@ def with_first_keys(manifest: TableManifest, keys: TableKeys, plain_below: str) 
 def closed(manifest: TableManifest, until: int = 0) -> TableManifest:
     """The manifest once it no longer follows the table. Its last time is `until`, or else `through`."""
     snapshots, clock = _ended(manifest.snapshots, until or manifest.through), max(manifest.clock, until)
-    return replace(manifest, snapshots=snapshots, cursors={}, clock=clock, recovery_since=0, unfinished=None)
+    return replace(
+        manifest, snapshots=snapshots, cursors={}, sealed_marks=b"", clock=clock, recovery_since=0, unfinished=None
+    )
 
 
 def with_ended_period(manifest: TableManifest, last: int) -> TableManifest:
