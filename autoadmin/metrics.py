@@ -114,6 +114,8 @@ class AutoAdminMetrics(Collector):
         yield _gauge("tables_locked", "Tables whose key is refused.", sum(bool(each.key_refusal) for each in tables))
         problem = int(bool(self._service.keys.problem))
         yield _gauge("key_service_problem", "1 while the key service is unreachable, or gives a table no key.", problem)
+        exposed = len(self._service.keys.exposed())
+        yield _gauge("volumes_exposed", "Processes with a key service whose volumes show the keys of items.", exposed)
 
     def _splits(self) -> Iterable[Metric]:
         topology = self._service.topology

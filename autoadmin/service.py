@@ -146,7 +146,9 @@ class AutoAdmin:
         self._links = LinkReports(transport, name, settings.others)
         self._levels = Levels(self._control, self._member, self._adoption)
         self.key_ring = key_ring or key_ring_of(settings, clock, self._random)
-        self.keys = TableKeyControl(self._control, self._adoption, self.key_ring, settings, clock, self._random)
+        self.keys = TableKeyControl(
+            self._control, self._adoption, self.key_ring, settings, clock, self._random, lambda: self.folder_state()
+        )
         archive = (storage or ConfiguredStorage(settings)).archive
         self.archive = ArchiveService(self._control, self._adoption, archive, settings, clock, self.key_ring)
         self._tables = Tables(self._control, self._adoption, settings, clock, self.archive, self.keys)
@@ -475,6 +477,7 @@ class AutoAdmin:
             work=self._work.to_wire(self._control.now()),
             loads=self.splits.loads(),
             key_problem=self.keys.problem,
+            key_hiding=self.keys.hiding,
             node_failures=self.node_attester.failures,
             region=self.region,
             refusals=self._identity.refusals(),

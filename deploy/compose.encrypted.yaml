@@ -4,7 +4,10 @@
 #
 # docs/running/encryption.md says how to make the key file first. All data and backups are lost without it.
 x-keys: &keys
-  environment: { TRIZONE_ENCRYPTION_KEY_FILE: /keys/encryption.keys }
+  environment:
+    TRIZONE_ENCRYPTION_KEY_FILE: /keys/encryption.keys
+    # Encryption begins only if Docker's volumes can hide the keys of items, or if you declare that they are encrypted.
+    TRIZONE_VOLUME_IS_ENCRYPTED: ${TRIZONE_VOLUME_IS_ENCRYPTED:-false}
   # The folder and not the file, because `trizone key` replaces the file.
   volumes: ["${TRIZONE_KEYS:?name the folder that holds encryption.keys}:/keys:ro"]
 

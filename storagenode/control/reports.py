@@ -11,6 +11,7 @@ from typing import NamedTuple
 from trizone.cluster.catalog.convert import node_to_wire
 from trizone.cluster.catalog.record_map import differing, where
 from trizone.cluster.catalog.topology import NodePlace, Partition, PartitionState, Topology
+from trizone.cluster.encryption.key_hiding import KeyHiding, key_hiding
 from trizone.cluster.runtime.cpu import CpuUse
 from trizone.cluster.runtime.disk import Volume
 from trizone.cluster.wire import common_pb2, node_pb2
@@ -80,6 +81,8 @@ class Reports:
         self._flush_counts = flush_counts  # for the roll call; the report's field for them is named `stamp`
         self._is_encrypted = is_encrypted
         self._has_key_service = has_key_service
+        self._settings = parts.settings
+        self._plain = parts.plain
         self._cpu = cpu
         self.replicas = ReplicaReports(parts.clock, parts.replicas, propagation)
         self._identity = parts.identity
@@ -123,6 +126,7 @@ class Reports:
             room=self._room(),
             encrypted=self._is_encrypted(),
             has_key_service=self._has_key_service,
+            key_hiding=self._key_hiding(),
             replicas=self.replicas.reports(None if news is None else news.changed),
             partial=news is not None,
             gone=() if news is None else news.gone,
@@ -138,7 +142,7 @@ class Reports:
         replicas = self.replicas.states()
         space = self._space
         step = min(DISK_STEP, self._volume.size // 100) or DISK_STEP  # the size is 0 before the first report
-        disk = space.free // step, space.trash_bytes // step, space.short, self._is_encrypted()
+        disk = space.free // step, space.trash_bytes // step, space.short, self._is_encrypted(), self._key_hiding()
         impairment = self._peers.vitals.report
         health = impairment.reason, impairment.hung_s, self._copies(), space.is_crowded, self._peers.blamed.own
         return NodeState((self._catalog.topology.at, self._catalog.gap, disk, health, self._dropped()), replicas)
@@ -157,6 +161,9 @@ class Reports:
             stamp=self._flush_counts(),
             unchanged=True,
         )
+
+    def _key_hiding(self) -> KeyHiding:
+        return key_hiding(self._settings, self._plain.folder_state, has_key_service=self._has_key_service)
 
     def _dropped(self) -> list[int]:
         """Return the replicas that this node was ordered to drop and that are not here, or not any more."""

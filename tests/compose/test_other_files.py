@@ -57,6 +57,7 @@ def test_the_encrypted_cluster_stores_no_plain_value(tmp_path: Path, monkeypatch
     assert main(["key", "create", "--file", str(keys)]) == 0
     subprocess.run(["chown", "-R", "10001", keys.parent], check=True)
     monkeypatch.setenv("TRIZONE_KEYS", str(keys.parent))
+    monkeypatch.setenv("TRIZONE_VOLUME_IS_ENCRYPTED", "true")
     project = Project("deploy/compose.yaml", "deploy/compose.encrypted.yaml")
     item = {"id": {"S": "a"}, "note": {"S": "marker-of-a-value"}}
     project.end()

@@ -2,6 +2,7 @@
 
 import base64
 import re
+import shutil
 import time
 import tomllib
 
@@ -29,7 +30,7 @@ REQUIRED = {"image": {"repository": "trizone"}, "zones": ["1", "US_East.b", "no"
 OWN_SECRETS = {"secrets": {"create": False, "clusterId": "c1"}, "tls": {"source": "existing"}}
 EVERYTHING = {
     "secrets": {"drawOffline": True},
-    "settings": {"log_level": "debug", "archive_reserve_bytes": 8 << 30},
+    "settings": {"log_level": "debug", "archive_reserve_bytes": 8 << 30, "volume_is_encrypted": True},
     "routers": {"zonalReads": True, "settings": {"log_level": "error", "page_origins": ["https://a", "https://b"]}},
     "storageNodes": {"perZone": 2, "nodeSelector": {"disk": "ssd"}, "tolerations": [{"operator": "Exists"}]},
     "envFrom": [{"secretRef": {"name": "kms"}}],
@@ -229,3 +230,14 @@ def test_only_a_new_cluster_needs_an_archive_or_none():
     values = OWN_SECRETS | {"settings": {}}
     assert "settings.archive=none" in helm(values).stderr
     assert objects_in(helm(values, ("template", "db", "--is-upgrade")))
+
+
+@pytest.mark.parametrize("is_declared", [False, True])
+def test_the_notes_say_which_volumes_encryption_needs(tmp_path, is_declared):
+    chart = shutil.copytree(CHART, tmp_path / "chart")
+    # Only an installation prints the notes, so an object takes them in.
+    notes = '{{ include (print .Template.BasePath "/NOTES.txt") . | quote }}'
+    (chart / "templates/notes.yaml").write_text(f"kind: Notes\nmetadata: {{ name: notes }}\ntext: {notes}\n")
+    settings = {"archive": "none", "kms_endpoint": "https://kms", "volume_is_encrypted": is_declared}
+    objects = objects_in(run_helm(chart, REQUIRED | OWN_SECRETS | {"settings": settings}, "template", "db"))
+    assert ("set settings.volume_is_encrypted=true" in of_kind(objects, "Notes")["notes"]["text"]) != is_declared

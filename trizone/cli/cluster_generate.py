@@ -39,7 +39,15 @@ def generate(path: Path, directory: Path | None, decommissioned: list[str]) -> N
         warn(f"warning: backups and recovery points stay behind in {former.archive}, unless you copy it first.")
     if not exists(root / "certs/ca-key.pem"):
         warn(f"warning: {root / 'certs/ca-key.pem'} is missing. New servers and renewals will need it.")
+    if _needs_encrypting_volumes(file):
+        print("Encryption begins only on volumes that hide the keys of items. See `trizone manual encryption`.")
     if not before:
         print(f"This is a new cluster. Keep {root} private, and back it up: it has the cluster's keys.")
     elif not changed:
         print("Nothing has changed since the last run. Installing a folder again does no harm.")
+
+
+def _needs_encrypting_volumes(file: ServersFile) -> bool:
+    """Return whether the file names a key service, and does not declare that the volumes are encrypted."""
+    has_key_service = any(file.settings.get(name) for name in ("encryption_key_file", "kms_endpoint"))
+    return has_key_service and not file.settings.get("volume_is_encrypted")

@@ -178,7 +178,11 @@ def _is_in_section(finding: StatusFinding, sections: Container[str]) -> bool:
 def _describe_encryption(status: Status) -> list[str]:
     if (found := status.encryption) is None:
         return []
+    if not found.has_begun:
+        return ["encryption: no table is encrypted"]
     notes = [f"plain data is left on {', '.join(found.plain_nodes)}"] if found.plain_nodes else []
+    if found.readable_keys:
+        notes.append(f"the keys of items are readable on {', '.join(found.readable_keys)}")
     if found.plain_in_archive:
         notes.append(f"plain data is left in the archive, of {', '.join(found.plain_in_archive)}")
     if found.silent_nodes:

@@ -17,6 +17,7 @@ region: us-east-1
 clusterDomain: cluster.local
 
 # Further settings for all processes, such as `log_level: debug`. Each role has its own `settings` too.
+# Encryption at rest needs `volume_is_encrypted: true` if the storage class encrypts the volumes, as a cloud's does.
 settings: {}
 # Further sources of variables for all pods. Use them for secret settings, such as TRIZONE_KMS_SECRET_ACCESS_KEY.
 envFrom: []

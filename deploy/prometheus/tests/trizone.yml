@@ -1271,6 +1271,29 @@ tests:
       - eval_time: 5m
         alertname: TrizoneKeyServiceFailing
         exp_alerts: []
+  - name: TrizoneVolumeExposed fires
+    interval: 1m
+    external_labels: { runbook: "https://docs.example.com/runbook" }
+    input_series:
+      - { series: 'trizone_clock_deletions_waiting{instance="admin-1",process="admin-admin-1",region="us-east-1"}', values: "0x120" }
+      - { series: 'trizone_autoadmin_volumes_exposed{instance="admin-1"}', values: "3x20" }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: TrizoneVolumeExposed
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: "admin-1", region: us-east-1 }
+            exp_annotations:
+              summary: "us-east-1: 3 volumes cannot hide the keys of items, so encryption is incomplete or does not begin"
+              runbook_url: https://docs.example.com/runbook#trizonevolumeexposed
+  - name: TrizoneVolumeExposed stays silent
+    interval: 1m
+    input_series:
+      - { series: 'trizone_clock_deletions_waiting{instance="admin-1",process="admin-admin-1",region="us-east-1"}', values: "0x120" }
+      - { series: 'trizone_autoadmin_volumes_exposed{instance="admin-1"}', values: "0x9 3x10" }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: TrizoneVolumeExposed
+        exp_alerts: []
   - name: TrizoneRegionLag fires
     interval: 1m
     external_labels: { runbook: "https://docs.example.com/runbook" }

@@ -144,7 +144,8 @@ def encrypt(servers: Servers, *hosts: str) -> None:
     for host in hosts:
         servers.copy("encryption.keys", host)
     setting = block(page("docs/running/encryption.md"), "toml", "encryption_key_file")
-    servers.add_settings(setting, *processes_on(*hosts))
+    declared = block(page("docs/running/encryption.md"), "toml", "volume_is_encrypted")
+    servers.add_settings(f"{setting}\n{declared}", *processes_on(*hosts))
 
 
 async def add_node(servers: Servers, version: Path) -> None:

@@ -85,7 +85,15 @@ def test_a_released_table_with_a_made_up_key_stays_readable_when_the_endpoint_is
         backup = client.create_backup(TableName="orders", BackupName="old")["BackupDetails"]["BackupArn"]
     finally:
         up.stop()
-    with running(*options, "--set", "log_keep_seconds=0.1", "--set", f"kms_endpoint={kms.meta.endpoint_url}") as up:
+    with running(
+        *options,
+        "--set",
+        "log_keep_seconds=0.1",
+        "--set",
+        f"kms_endpoint={kms.meta.endpoint_url}",
+        "--set",
+        "volume_is_encrypted=true",
+    ) as up:
         client = boto3.client("dynamodb", endpoint_url=up.endpoint(), **DUMMY)
         eventually(lambda: '"encryption": "on"' in finished("tables", "--json", *place).stdout, timeout=60)
         await_items(client, "orders")

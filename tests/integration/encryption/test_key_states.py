@@ -94,12 +94,12 @@ def test_the_status_follows_the_errors_after_its_delay():
 def test_a_disabled_key_locks_its_tables_until_it_is_enabled(cluster, key):
     create(client := cluster.client(), "orders", "alias/mine")
     assert "SSEDescription" not in create(client, "others")
-    assert [each.encryption for each in status_of(cluster).tables] == ["on", "on"]
+    assert [each.encryption for each in status_of(cluster).tables] == ["values-only", "values-only"]
     key("disable", "mine")
     await_status(client, "orders", INACCESSIBLE)
     check_locked(client, "orders")
     shown = [(each.status, each.encryption) for each in status_of(cluster).tables]
-    assert shown == [(INACCESSIBLE, "locked"), ("ACTIVE", "on")]
+    assert shown == [(INACCESSIBLE, "locked"), ("ACTIVE", "values-only")]
     assert rejection(create, client, "another", "alias/mine").startswith(DISABLED)
     client.put_item(TableName="others", Item=ITEM)
     key("enable", "mine")

@@ -136,9 +136,12 @@ def test_a_kms_endpoint_that_cannot_apply_is_not_remembered(tmp_path):
     assert (found(tmp_path / "plain"), found(tmp_path / "file")) == (plain, with_file)
 
 
-def test_the_greeting_tells_of_kms(tmp_path):
-    started = Started("us-east-1", "http://127.0.0.1:1", tmp_path, 3, False, None)
-    assert "encrypted with the keys of kms_endpoint" in greeting(started, UpOptions(tmp_path, settings=KMS))
+@pytest.mark.parametrize("hides_keys", [False, True])
+def test_the_greeting_tells_of_kms_and_of_what_stays_readable(tmp_path, hides_keys):
+    started = Started("us-east-1", "http://127.0.0.1:1", tmp_path, 3, False, None, hides_keys=hides_keys)
+    text = greeting(started, UpOptions(tmp_path, settings=KMS))
+    assert "encrypted with the keys of kms_endpoint" in text
+    assert ("their keys stay readable" in text) != hides_keys
 
 
 @pytest.mark.slow
@@ -160,7 +163,9 @@ def test_an_existing_cluster_is_encrypted_and_a_made_up_key_locks_nothing(tmp_pa
     with running(*options, "--encrypt") as up:
         client = connect(up)
         up.line_with("all data and backups are lost")
-        eventually(lambda: json.loads(finished("tables", "--json", *place).stdout)[0]["encryption"] == "on", timeout=60)
+        word = "values-only" if "their keys stay readable" in up.line_with("The disk hides") else "on"
+        eventually(lambda: json.loads(finished("tables", "--json", *place).stdout)[0]["encryption"] == word, timeout=60)
+        assert finished("status", "--check", "--wait", "20", *place).returncode == 0
         await_items(client, "orders")
         assert described(client, "orders")["SSEDescription"] == before
         assert main(["key", "create", "mine", *place]) == 0

@@ -206,6 +206,7 @@ class NodeMember(Member):
             data="data",
             listen=f"{name}:{NODE_PORT}",
             auto_admins=cluster.auto_admin_addresses,
+            volume_is_encrypted=True,
         )
         self.configure(**{**sizes, **cluster.shape.settings})
 
@@ -413,6 +414,7 @@ class AutoAdminMember(Member):
             peers=tuple(peer for peer in cluster.auto_admin_addresses if not peer.startswith(f"{name}:")),
             partitions_per_table=partitions,
             replace_after=cluster.shape.replace_after,
+            volume_is_encrypted=True,
         )
 
     def _begin(self, process: Process, transport: SimulatedTransport) -> None:

@@ -53,6 +53,14 @@ def test_the_manual_shows_a_short_file_and_its_real_output(capsys):
     assert capsys.readouterr().out.strip() == dedent(blocks(MANUAL, "text")[0]).strip()
 
 
+@pytest.mark.parametrize("is_declared", [False, True])
+def test_a_key_file_brings_a_hint_unless_the_volumes_are_declared_encrypted(capsys, is_declared):
+    settings = f'[settings]\nencryption_key_file = "/etc/keys"\nvolume_is_encrypted = {str(is_declared).lower()}'
+    generated(SMALL.replace("[settings]", settings))
+    assert ("Encryption begins only" in capsys.readouterr().out) != is_declared
+    assert {settings_of("a1", each).volume_is_encrypted for each in ("autoadmin", "storagenode")} == {is_declared}
+
+
 def test_the_processes_of_a_large_server_fit_together():
     files = generated(LARGE)
     processes = [

@@ -185,6 +185,7 @@ def _member_only(reply: admin_pb2.StatusReply) -> bytes:
         archive=reply.archive,
         work=reply.work,
         key_problem=reply.key_problem,
+        key_hiding=reply.key_hiding,
         node_failures=reply.node_failures,
         events=reply.events,
         faults=reply.faults,

@@ -259,7 +259,7 @@ class StatusRequest(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ...) -> None: ...
 
 class StatusReply(_message.Message):
-    __slots__ = ("catalog", "nodes", "routers", "pid", "member", "loads", "archive", "key_problem", "node_failures", "events", "refusals", "catalog_problems", "region", "replicators", "broken_links", "stalled_nodes", "work", "expiring_certificates", "faults")
+    __slots__ = ("catalog", "nodes", "routers", "pid", "member", "loads", "archive", "key_problem", "key_hiding", "node_failures", "events", "refusals", "catalog_problems", "region", "replicators", "broken_links", "stalled_nodes", "work", "expiring_certificates", "faults")
     class NodeFailuresEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -275,6 +275,7 @@ class StatusReply(_message.Message):
     LOADS_FIELD_NUMBER: _ClassVar[int]
     ARCHIVE_FIELD_NUMBER: _ClassVar[int]
     KEY_PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    KEY_HIDING_FIELD_NUMBER: _ClassVar[int]
     NODE_FAILURES_FIELD_NUMBER: _ClassVar[int]
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     REFUSALS_FIELD_NUMBER: _ClassVar[int]
@@ -294,6 +295,7 @@ class StatusReply(_message.Message):
     loads: _containers.RepeatedCompositeFieldContainer[PartitionLoad]
     archive: ArchiveStatus
     key_problem: str
+    key_hiding: str
     node_failures: _containers.ScalarMap[str, str]
     events: _containers.RepeatedCompositeFieldContainer[ClusterEvent]
     refusals: _containers.RepeatedScalarFieldContainer[str]
@@ -305,7 +307,7 @@ class StatusReply(_message.Message):
     work: _containers.RepeatedCompositeFieldContainer[WorkProgress]
     expiring_certificates: _containers.RepeatedCompositeFieldContainer[_common_pb2.ExpiringCertificate]
     faults: _containers.RepeatedCompositeFieldContainer[ActiveFault]
-    def __init__(self, catalog: _Optional[_Union[_common_pb2.CatalogUpdate, _Mapping]] = ..., nodes: _Optional[_Iterable[_Union[_node_pb2.Report, _Mapping]]] = ..., routers: _Optional[_Iterable[_Union[_common_pb2.RouterRecord, _Mapping]]] = ..., pid: _Optional[int] = ..., member: _Optional[_Union[MemberRecord, _Mapping]] = ..., loads: _Optional[_Iterable[_Union[PartitionLoad, _Mapping]]] = ..., archive: _Optional[_Union[ArchiveStatus, _Mapping]] = ..., key_problem: _Optional[str] = ..., node_failures: _Optional[_Mapping[str, str]] = ..., events: _Optional[_Iterable[_Union[ClusterEvent, _Mapping]]] = ..., refusals: _Optional[_Iterable[str]] = ..., catalog_problems: _Optional[_Iterable[str]] = ..., region: _Optional[str] = ..., replicators: _Optional[_Iterable[_Union[_common_pb2.RouterRecord, _Mapping]]] = ..., broken_links: _Optional[_Iterable[_Union[_node_pb2.BrokenLink, _Mapping]]] = ..., stalled_nodes: _Optional[_Iterable[_Union[StalledNode, _Mapping]]] = ..., work: _Optional[_Iterable[_Union[WorkProgress, _Mapping]]] = ..., expiring_certificates: _Optional[_Iterable[_Union[_common_pb2.ExpiringCertificate, _Mapping]]] = ..., faults: _Optional[_Iterable[_Union[ActiveFault, _Mapping]]] = ...) -> None: ...
+    def __init__(self, catalog: _Optional[_Union[_common_pb2.CatalogUpdate, _Mapping]] = ..., nodes: _Optional[_Iterable[_Union[_node_pb2.Report, _Mapping]]] = ..., routers: _Optional[_Iterable[_Union[_common_pb2.RouterRecord, _Mapping]]] = ..., pid: _Optional[int] = ..., member: _Optional[_Union[MemberRecord, _Mapping]] = ..., loads: _Optional[_Iterable[_Union[PartitionLoad, _Mapping]]] = ..., archive: _Optional[_Union[ArchiveStatus, _Mapping]] = ..., key_problem: _Optional[str] = ..., key_hiding: _Optional[str] = ..., node_failures: _Optional[_Mapping[str, str]] = ..., events: _Optional[_Iterable[_Union[ClusterEvent, _Mapping]]] = ..., refusals: _Optional[_Iterable[str]] = ..., catalog_problems: _Optional[_Iterable[str]] = ..., region: _Optional[str] = ..., replicators: _Optional[_Iterable[_Union[_common_pb2.RouterRecord, _Mapping]]] = ..., broken_links: _Optional[_Iterable[_Union[_node_pb2.BrokenLink, _Mapping]]] = ..., stalled_nodes: _Optional[_Iterable[_Union[StalledNode, _Mapping]]] = ..., work: _Optional[_Iterable[_Union[WorkProgress, _Mapping]]] = ..., expiring_certificates: _Optional[_Iterable[_Union[_common_pb2.ExpiringCertificate, _Mapping]]] = ..., faults: _Optional[_Iterable[_Union[ActiveFault, _Mapping]]] = ...) -> None: ...
 
 class ActiveFault(_message.Message):
     __slots__ = ("id", "kind", "target", "left_s")

@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class Report(_message.Message):
-    __slots__ = ("cluster_id", "node", "incarnation", "catalog_epoch", "catalog_version", "pid", "disk_free", "trash_bytes", "disk_size", "disk_reserve", "disk_id", "short_of_space", "encrypted", "has_key_service", "replicas", "dropped_replicas", "heard_nodes", "unchanged", "partial", "gone", "cpu_busy", "cpu_spare", "supported_level", "resumes", "stamp", "clocks", "impairment", "broken_links", "history", "branch", "refusals", "leader_run", "expiring_certificates", "copies", "room", "needs_mincore", "is_region_starting", "copy")
+    __slots__ = ("cluster_id", "node", "incarnation", "catalog_epoch", "catalog_version", "pid", "disk_free", "trash_bytes", "disk_size", "disk_reserve", "disk_id", "short_of_space", "encrypted", "has_key_service", "key_hiding", "replicas", "dropped_replicas", "heard_nodes", "unchanged", "partial", "gone", "cpu_busy", "cpu_spare", "supported_level", "resumes", "stamp", "clocks", "impairment", "broken_links", "history", "branch", "refusals", "leader_run", "expiring_certificates", "copies", "room", "needs_mincore", "is_region_starting", "copy")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
@@ -23,6 +23,7 @@ class Report(_message.Message):
     SHORT_OF_SPACE_FIELD_NUMBER: _ClassVar[int]
     ENCRYPTED_FIELD_NUMBER: _ClassVar[int]
     HAS_KEY_SERVICE_FIELD_NUMBER: _ClassVar[int]
+    KEY_HIDING_FIELD_NUMBER: _ClassVar[int]
     REPLICAS_FIELD_NUMBER: _ClassVar[int]
     DROPPED_REPLICAS_FIELD_NUMBER: _ClassVar[int]
     HEARD_NODES_FIELD_NUMBER: _ClassVar[int]
@@ -61,6 +62,7 @@ class Report(_message.Message):
     short_of_space: bool
     encrypted: bool
     has_key_service: bool
+    key_hiding: str
     replicas: _containers.RepeatedCompositeFieldContainer[ReplicaReport]
     dropped_replicas: _containers.RepeatedScalarFieldContainer[int]
     heard_nodes: _containers.RepeatedScalarFieldContainer[int]
@@ -85,7 +87,7 @@ class Report(_message.Message):
     needs_mincore: bool
     is_region_starting: bool
     copy: str
-    def __init__(self, cluster_id: _Optional[str] = ..., node: _Optional[_Union[_common_pb2.NodeRecord, _Mapping]] = ..., incarnation: _Optional[int] = ..., catalog_epoch: _Optional[int] = ..., catalog_version: _Optional[int] = ..., pid: _Optional[int] = ..., disk_free: _Optional[int] = ..., trash_bytes: _Optional[int] = ..., disk_size: _Optional[int] = ..., disk_reserve: _Optional[int] = ..., disk_id: _Optional[str] = ..., short_of_space: _Optional[bool] = ..., encrypted: _Optional[bool] = ..., has_key_service: _Optional[bool] = ..., replicas: _Optional[_Iterable[_Union[ReplicaReport, _Mapping]]] = ..., dropped_replicas: _Optional[_Iterable[int]] = ..., heard_nodes: _Optional[_Iterable[int]] = ..., unchanged: _Optional[bool] = ..., partial: _Optional[bool] = ..., gone: _Optional[_Iterable[int]] = ..., cpu_busy: _Optional[float] = ..., cpu_spare: _Optional[float] = ..., supported_level: _Optional[int] = ..., resumes: _Optional[bool] = ..., stamp: _Optional[bytes] = ..., clocks: _Optional[_Iterable[_Union[ClockState, _Mapping]]] = ..., impairment: _Optional[_Union[ImpairmentReport, _Mapping]] = ..., broken_links: _Optional[_Iterable[_Union[BrokenLink, _Mapping]]] = ..., history: _Optional[str] = ..., branch: _Optional[int] = ..., refusals: _Optional[_Iterable[str]] = ..., leader_run: _Optional[int] = ..., expiring_certificates: _Optional[_Iterable[_Union[_common_pb2.ExpiringCertificate, _Mapping]]] = ..., copies: _Optional[_Iterable[_Union[CopyReport, _Mapping]]] = ..., room: _Optional[_Union[RoomReport, _Mapping]] = ..., needs_mincore: _Optional[bool] = ..., is_region_starting: _Optional[bool] = ..., copy: _Optional[str] = ...) -> None: ...
+    def __init__(self, cluster_id: _Optional[str] = ..., node: _Optional[_Union[_common_pb2.NodeRecord, _Mapping]] = ..., incarnation: _Optional[int] = ..., catalog_epoch: _Optional[int] = ..., catalog_version: _Optional[int] = ..., pid: _Optional[int] = ..., disk_free: _Optional[int] = ..., trash_bytes: _Optional[int] = ..., disk_size: _Optional[int] = ..., disk_reserve: _Optional[int] = ..., disk_id: _Optional[str] = ..., short_of_space: _Optional[bool] = ..., encrypted: _Optional[bool] = ..., has_key_service: _Optional[bool] = ..., key_hiding: _Optional[str] = ..., replicas: _Optional[_Iterable[_Union[ReplicaReport, _Mapping]]] = ..., dropped_replicas: _Optional[_Iterable[int]] = ..., heard_nodes: _Optional[_Iterable[int]] = ..., unchanged: _Optional[bool] = ..., partial: _Optional[bool] = ..., gone: _Optional[_Iterable[int]] = ..., cpu_busy: _Optional[float] = ..., cpu_spare: _Optional[float] = ..., supported_level: _Optional[int] = ..., resumes: _Optional[bool] = ..., stamp: _Optional[bytes] = ..., clocks: _Optional[_Iterable[_Union[ClockState, _Mapping]]] = ..., impairment: _Optional[_Union[ImpairmentReport, _Mapping]] = ..., broken_links: _Optional[_Iterable[_Union[BrokenLink, _Mapping]]] = ..., history: _Optional[str] = ..., branch: _Optional[int] = ..., refusals: _Optional[_Iterable[str]] = ..., leader_run: _Optional[int] = ..., expiring_certificates: _Optional[_Iterable[_Union[_common_pb2.ExpiringCertificate, _Mapping]]] = ..., copies: _Optional[_Iterable[_Union[CopyReport, _Mapping]]] = ..., room: _Optional[_Union[RoomReport, _Mapping]] = ..., needs_mincore: _Optional[bool] = ..., is_region_starting: _Optional[bool] = ..., copy: _Optional[str] = ...) -> None: ...
 
 class RoomReport(_message.Message):
     __slots__ = ("needed_bytes", "is_enforced", "blamed")

@@ -8,6 +8,7 @@ In that record, `encryption_key` is the id of the key file's first key, and is e
 
 import os
 import sys
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -16,7 +17,10 @@ from trizone.cluster.encryption.key_file import KeyFileError, create_key_file, r
 from trizone.cluster.runtime.file_kinds import exists
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.settings import Settings
+from trizone.cluster.system.block_devices import is_under_dm_crypt
+from trizone.cluster.system.fscrypt import can_encrypt
 from trizone.errors import CommandError
+from trizone.operator_tools.launcher import privacy
 from trizone.operator_tools.launcher.composition import overridden
 from trizone.operator_tools.launcher.options import UpOptions
 from trizone.toolkit.client.users import default_key_file
@@ -71,6 +75,17 @@ def with_key_file(directory: DataDirectory, cluster: ClusterFile, options: UpOpt
             "name that file with --encryption-key-file. Another key file needs a new data directory (--data)."
         )
     return replace(cluster, encryption_key_file=str(path), encryption_key=default_key)
+
+
+def hides_keys(directory: Path, settings: Mapping[str, str]) -> bool:
+    """Return whether an encrypted cluster with these settings hides the keys of items in an existing directory."""
+
+    def is_set(name: str) -> bool:
+        return privacy.effective(settings, name).lower() in ("true", "1")  # as msgspec reads a switch
+
+    if is_set("volume_is_encrypted") or is_under_dm_crypt(str(directory)):
+        return True
+    return can_encrypt(str(directory)) and not is_set("ephemeral")
 
 
 def _encrypted_region(root: Path) -> ClusterFile | None:

@@ -13,6 +13,9 @@ from trizone.operator_tools.launcher.options import UpOptions
 from trizone.toolkit.local.ports import ALL_ADDRESSES
 from trizone.toolkit.terminal.text import command_line, counted
 
+ALL_HIDDEN = "The disk hides both the values and the keys of items."
+VALUES_HIDDEN = "The disk hides the values of items, but their keys stay readable. See `trizone manual encryption`."
+
 
 @dataclass(frozen=True)
 class Started:
@@ -30,6 +33,8 @@ class Started:
     console: str = ""
     encryption_key_file: str = ""
     dax: str = ""
+    hides_keys: bool = False
+    """Whether its disk hides the keys of items, if its tables are encrypted."""
 
 
 def say(line: str) -> None:
@@ -118,14 +123,18 @@ def _access(clusters: Sequence[Started], options: UpOptions) -> str:
 
 
 def _encryption(clusters: Sequence[Started], options: UpOptions) -> str:
+    hidden = ALL_HIDDEN if all(cluster.hides_keys for cluster in clusters) else VALUES_HIDDEN
     if options.settings.get("kms_endpoint"):
-        return "All tables are encrypted with the keys of kms_endpoint."
+        return f"All tables are encrypted with the keys of kms_endpoint.\n{hidden}"
     files = " and ".join(sorted({cluster.encryption_key_file for cluster in clusters} - {""}))
     if not files:
         return ""
     if options.ephemeral:
-        return "All tables are encrypted."
-    return f"All tables are encrypted with the keys in {files}\nKeep a copy: without it, all data and backups are lost."
+        return f"All tables are encrypted.\n{hidden}"
+    return (
+        f"All tables are encrypted with the keys in {files}\n"
+        f"Keep a copy: without it, all data and backups are lost.\n{hidden}"
+    )
 
 
 def _archive(options: UpOptions) -> str:

@@ -48,7 +48,7 @@ from trizone.operator_tools.launcher.composition import (
     write_settings,
 )
 from trizone.operator_tools.launcher.console import ConsoleListener
-from trizone.operator_tools.launcher.encryption import SETTING, with_key_file
+from trizone.operator_tools.launcher.encryption import SETTING, hides_keys, with_key_file
 from trizone.operator_tools.launcher.greeting import Started, announce_ready, greeting, say
 from trizone.operator_tools.launcher.log_tail import LogTail, follow
 from trizone.operator_tools.launcher.lost_folder import wait_until_lost
@@ -200,6 +200,7 @@ class Launcher:
         self._encryption_key_file = settings[SETTING]
         if options.ephemeral:
             settings["ephemeral"] = "true"
+        self._hides_keys = hides_keys(directory.path, settings)
         self._enforces_auth = settings.get("auth", self._access.auth) == "enforce"
         has_auth = privacy.effective(settings, "auth", self._access.auth) != "off"
         settings |= privacy.tokens(directory.path, settings, has_auth=has_auth, has_regions=regions is not None)
@@ -262,6 +263,7 @@ class Launcher:
             console,
             self._encryption_key_file,
             self._dax_endpoint,
+            self._hides_keys,
         )
 
     def _prepare_folders(self, cluster: ClusterFile, *, is_private: bool) -> None:

@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from typing import Final, Literal
 
 from trizone.cluster.catalog.splits import INTERNAL_NAME
+from trizone.cluster.encryption import key_hiding
 from trizone.cluster.replica_problems import ReplicaProblem
 from trizone.toolkit.client import partner_status, room_status
 from trizone.toolkit.client.clock_status import describe_clocks
@@ -251,6 +252,21 @@ def of_keys(status: Status) -> Iterator[StatusFinding]:
         yield StatusFinding("warning", ENCRYPTION, f"Encryption: {encryption.problem}", "Check the key service.")
 
 
+def of_readable_keys(status: Status) -> Iterator[StatusFinding]:
+    """Yield a finding for the processes that have a key service, and do not hide the keys of items."""
+    if (encryption := status.encryption) is None:
+        return
+    if names := ", ".join(encryption.exposed):
+        if encryption.has_begun:
+            text = f"Encryption: the keys of items are readable on the volumes of {names}."
+        else:
+            text = f"Encryption does not begin, as the keys of items would be readable on the volumes of {names}."
+        yield StatusFinding("warning", ENCRYPTION, text, key_hiding.REMEDY)
+    if names := ", ".join(encryption.without_folder_key):
+        text = f"Encryption: the keys of items are readable until the folders of {names} have their own keys."
+        yield StatusFinding("warning", ENCRYPTION, text, "If that lasts, read their logs. With KMS, allow kms:Encrypt.")
+
+
 def of_policies(status: Status) -> Iterator[StatusFinding]:
     """Yield a finding for each stored policy that may not mean what it says."""
     for text in (*status.unevaluable_denies, *status.unmatched_denies):
@@ -297,6 +313,7 @@ RULES: Final = (
     of_hot_partitions,
     of_archive,
     of_keys,
+    of_readable_keys,
     of_policies,
     of_choices,
     of_saved_items,

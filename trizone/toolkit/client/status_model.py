@@ -17,7 +17,6 @@ from trizone.cluster.catalog.jobs import JOBS, Job
 from trizone.cluster.catalog.records import Records, merge_records
 from trizone.cluster.catalog.recoveries import AHEAD
 from trizone.cluster.catalog.roster import AbsentProcesses, absent_processes, count_connected
-from trizone.cluster.catalog.splits import INTERNAL_NAME
 from trizone.cluster.catalog.upgrade_hold import HELD, UPGRADES
 from trizone.cluster.clients.survey import Survey
 from trizone.cluster.disk_use import NodeDiskUse
@@ -38,6 +37,7 @@ from trizone.toolkit.client.backup_status import (
 )
 from trizone.toolkit.client.certificate_status import CertificateWarning, certificate_warnings, describe_certificates
 from trizone.toolkit.client.clock_status import ClockProblem, clock_problems
+from trizone.toolkit.client.encryption_status import EncryptionStatus, encryption_status, table_encryption
 from trizone.toolkit.client.fault_status import InjectedFault, injected_faults
 from trizone.toolkit.client.link_status import TroubledLink, links_in_trouble
 from trizone.toolkit.client.move_status import MoveStatus, moves_of, stall_warnings
@@ -123,23 +123,7 @@ class TableStatus:
     size_bytes: int | None
     indexes: tuple[str, ...]
     encryption: str = "off"
-    """off, on, locked, or encrypting while a storage node holds plain data."""
-
-
-@dataclass(frozen=True)
-class EncryptionStatus:
-    """The state of encryption at rest.
-
-    `plain_nodes` hold unencrypted data, and `silent_nodes` may. `locked` says, by table, why its key is refused.
-    """
-
-    plain_nodes: tuple[str, ...]
-    silent_nodes: tuple[str, ...]
-    locked: dict[str, str]
-    problem: str
-    """Why the key service cannot be used."""
-    plain_in_archive: tuple[str, ...] = ()
-    """The tables whose recovery window, backups or retired objects may be unencrypted."""
+    """off, encrypting, values-only, unconfirmed, on or locked (encryption_status.py)."""
 
 
 @dataclass(frozen=True)
@@ -262,9 +246,10 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
     silent = [each for each in processes if each.role == "storagenode" and each.name not in names]
     silent += [each for each in admins if survey.members[each.address] is None]
     replicas = {replica.replica: replica for report in reports.values() for replica in report.replicas}
-    plain = tuple(sorted(report.node.name for report in reports.values() if not report.encrypted))
     absent = tuple(each.name for each in silent if each.role == "storagenode")
     definitions = [decode_table(record.definition) for record in catalog.tables]
+    answering = {address: member for address, member in members.items() if survey.members[address] is not None}
+    encryption = encryption_status(definitions, list(reports.values()), answering, absent, catalog.feature_level)
     refusals = {text for report in reports.values() for text in report.refusals}
     refusals |= {text for member in members.values() for text in member.refusals}
     node_names = {node.node: node.name for node in catalog.nodes}
@@ -286,8 +271,8 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
         auto_admins=tuple(_auto_admin(process.name, members[process.address].member) for process in admins),
         region=survey.region,
         has_catalog=bool(catalog.nodes),
-        tables=tuple(_tables(catalog, replicas, has_plain_data=bool(plain))),
-        encryption=_encryption(catalog, plain, absent, members.values()),
+        tables=tuple(_tables(catalog, replicas, encryption)),
+        encryption=encryption,
         silent=frozenset(process.address for process in silent),
         survivors=survivors,
         archive=next(_archives(members.values()), None),
@@ -423,25 +408,6 @@ def _archives(members: Iterable[admin_pb2.StatusReply]) -> Iterator[ArchiveStatu
             )
 
 
-def _encryption(
-    catalog: common_pb2.CatalogUpdate,
-    plain: tuple[str, ...],
-    silent: tuple[str, ...],
-    members: Iterable[admin_pb2.StatusReply],
-) -> EncryptionStatus | None:
-    tables = [decode_table(record.definition) for record in catalog.tables]
-    leader = next((member for member in members if member.member.serving), admin_pb2.StatusReply())
-    problem = leader.key_problem
-    if not problem and not any(table.encryption for table in tables):
-        return None
-    locked = {}
-    for table in tables:
-        if table.key_refusal and (table.name or table.internal):
-            name = table.name or f"{INTERNAL_NAME} {table.internal}"
-            locked[name] = table.key_refusal.message
-    return EncryptionStatus(plain, silent, locked, problem, tuple(leader.archive.plain_tables))
-
-
 def _processes(
     region: str,
     catalog: common_pb2.CatalogUpdate,
@@ -483,7 +449,9 @@ def _has_items(replica: node_pb2.ReplicaReport) -> bool:
 
 
 def _tables(
-    catalog: common_pb2.CatalogUpdate, replicas: Mapping[int, node_pb2.ReplicaReport], *, has_plain_data: bool
+    catalog: common_pb2.CatalogUpdate,
+    replicas: Mapping[int, node_pb2.ReplicaReport],
+    encryption: EncryptionStatus | None,
 ) -> Iterator[TableStatus]:
     """Yield the users' tables in the order of names, counted at the replica of each partition that has applied most."""
     newest = defaultdict(list)
@@ -494,12 +462,6 @@ def _tables(
         table = decode_table(record.definition)
         counts = [replica for replica in newest[record.table] if replica is not None]
         complete = len(counts) == len(newest[record.table])
-        if not table.encryption:
-            encryption = "off"
-        elif table.key_refusal:
-            encryption = "locked"
-        else:
-            encryption = "encrypting" if has_plain_data else "on"
         yield TableStatus(
             name=record.name,
             status=INACCESSIBLE if table.key_refusal and table.status == "ACTIVE" else table.status,
@@ -507,7 +469,7 @@ def _tables(
             items=sum(replica.items for replica in counts) if complete else None,
             size_bytes=sum(replica.size for replica in counts) if complete else None,
             indexes=tuple(index.name for index in table.indexes),
-            encryption=encryption,
+            encryption=table_encryption(table, encryption),
         )
 
 

@@ -575,6 +575,15 @@ groups:
         annotations:
           summary: "{{ with $labels.region }}{{ . }}: {{ end }}The key service is unreachable: a storage node that restarts cannot read its tables"
           runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonekeyservicefailing'
+      - alert: TrizoneVolumeExposed
+        expr: >-
+          (trizone_autoadmin_volumes_exposed > 0)
+          * on (instance) group_left (region) instance:trizone:name
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ with $labels.region }}{{ . }}: {{ end }}{{ $value }} volumes cannot hide the keys of items, so encryption is incomplete or does not begin"
+          runbook_url: '{{ or $externalLabels.runbook "docs/using/alerts.md" }}#trizonevolumeexposed'
 
   - name: trizone-regions
     rules:

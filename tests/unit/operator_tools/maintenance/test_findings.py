@@ -13,13 +13,14 @@ from trizone.console.model.cluster_view import ClusterPicture
 from trizone.operator_tools.support_bundle.public_status import public_status
 from trizone.scenario.health import health_problem
 from trizone.toolkit.client import findings
+from trizone.toolkit.client.encryption_status import EncryptionStatus
 from trizone.toolkit.client.fault_status import InjectedFault
 from trizone.toolkit.client.findings import RULES, findings_of
 from trizone.toolkit.client.partner_status import PartnerWait
 from trizone.toolkit.client.request_status import FailingRequests
 from trizone.toolkit.client.room_status import CrowdedNode
 from trizone.toolkit.client.sickness_status import ImpairedNode
-from trizone.toolkit.client.status_model import ArchiveStatus, EncryptionStatus, NodeProblem, PastEvent, TableStatus
+from trizone.toolkit.client.status_model import ArchiveStatus, NodeProblem, PastEvent, TableStatus
 
 HEALTHY = SurveyAnswers().status()
 ROLLED_BACK = replace(HEALTHY, archive=ArchiveStatus("", 0, 0, 0, ("It was rolled back",)))
@@ -40,6 +41,7 @@ EXAMPLES = {
     findings.of_hot_partitions: replace(HEALTHY, partitions=(replace(HEALTHY.partitions[0], unsplittable="one key"),)),
     findings.of_archive: replace(ROLLED_BACK, past_events=(EVENT,)),
     findings.of_keys: replace(HEALTHY, encryption=EncryptionStatus((), (), {}, "The key service does not answer")),
+    findings.of_readable_keys: replace(HEALTHY, encryption=EncryptionStatus((), (), {}, "", exposed=("a1",))),
     findings.of_policies: replace(HEALTHY, unmatched_denies=("A Deny never matches.",)),
     findings.of_choices: replace(HEALTHY, upgrade_held=True),
     findings.of_saved_items: replace(HEALTHY, tables=(TableStatus(SAVED, "ACTIVE", {"id": "S"}, 1, 9, ()),)),

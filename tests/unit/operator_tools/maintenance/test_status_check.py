@@ -10,7 +10,8 @@ from trizone.cli.report import show
 from trizone.cli.status_check import check_status
 from trizone.errors import UnreachableError
 from trizone.toolkit.client.clock_status import ClockProblem
-from trizone.toolkit.client.status_model import ArchiveStatus, EncryptionStatus, NodeProblem
+from trizone.toolkit.client.encryption_status import EncryptionStatus
+from trizone.toolkit.client.status_model import ArchiveStatus, NodeProblem
 
 
 @pytest.mark.parametrize(
