@@ -31,7 +31,7 @@ from trizone.storagenode.core.store_errors import StoreFull, is_out_of_space
 from trizone.storagenode.log.node_log import NodeLog, Recovered
 from trizone.storagenode.log.recovered import log_continues
 from trizone.storagenode.log.segments import has_log
-from trizone.storagenode.replicas.health import WHOLE, Crashed, Damage, Found, after_restart, step
+from trizone.storagenode.replicas.health import WHOLE, Damage, Found, Unchecked, after_restart, step
 from trizone.storagenode.replicas.health_file import load_healths, save_healths
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.storage import stop_files
@@ -138,7 +138,7 @@ def _require_replay(
             health = after_restart(healths.get(ids[1], WHOLE), end)
             if ids in suspects:
                 health = step(health, Found(Damage.STORE, suspects[ids]))
-            healths[ids[1]] = step(health, Crashed()) if ids in unchecked else health
+            healths[ids[1]] = step(health, Unchecked()) if ids in unchecked else health
     save_healths(disk, data, healths)
 
 

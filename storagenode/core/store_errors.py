@@ -24,6 +24,10 @@ class StoreBroken(StoreError):  # noqa: N818
     """The store is damaged or its file system failed. `storage/custody.py` decides what becomes of it."""
 
 
+class PagesAltered(StoreBroken):
+    """A closed store's file differs from its page table."""
+
+
 class StoreLocked(StoreError):  # noqa: N818
     """The table's keys are not in memory. Nothing is damaged, and nothing was changed."""
 

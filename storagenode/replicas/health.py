@@ -68,7 +68,7 @@ class ReplicaHealth(msgspec.Struct, frozen=True, omit_defaults=True):
     committed: tuple[int, int] = (0, 0)
     """The epoch and position that its store had applied before a rollback. Replaying gets so far without a leader."""
     is_only_unchecked: bool = False
-    """Whether its only fault is a crash, since which its pages have not been checked. Its rows are not in doubt."""
+    """Whether its only fault is that its pages have not been checked since a crash, or have no page table."""
 
     @property
     def serves(self) -> bool:
@@ -113,8 +113,10 @@ class Found(NamedTuple):
     covers: int = 0
 
 
-class Crashed(NamedTuple):
-    """The process has ended in a way that a damaged page of any store could explain."""
+class Unchecked(NamedTuple):
+    """The store must be checked before it serves, although no damage was found in it."""
+
+    reason: str = "the process has crashed"
 
 
 class Blocked(NamedTuple):
@@ -141,7 +143,7 @@ class Reached(NamedTuple):
     position: int
 
 
-type Event = Found | Crashed | Blocked | NoSource | Rebuilt | Reached
+type Event = Found | Unchecked | Blocked | NoSource | Rebuilt | Reached
 
 
 def step(health: ReplicaHealth, event: Event) -> ReplicaHealth:
@@ -157,8 +159,8 @@ def step(health: ReplicaHealth, event: Event) -> ReplicaHealth:
                 covers=max(health.covers, covers),
                 is_only_unchecked=False,
             )
-        case Crashed():
-            doubted = step(health, Found(Damage.STORE, "the process has crashed"))
+        case Unchecked(reason):
+            doubted = step(health, Found(Damage.STORE, reason))
             return replace(doubted, is_only_unchecked=health.is_only_unchecked or not health.is_damaged)
         case Blocked(blocking_reason) if health.state is not _WHOLE:
             return replace(health, blocking_reason=blocking_reason)

@@ -30,14 +30,14 @@ from trizone.replication.log import LogSummary
 from trizone.replication.membership import UNKNOWN, Membership
 from trizone.replication.replica import Replica
 from trizone.storagenode.core.log_errors import LogBroken, LogCorrupt
-from trizone.storagenode.core.store_errors import DAMAGE, StoreFull, is_out_of_space, is_system_call_error
+from trizone.storagenode.core.store_errors import DAMAGE, StoreBroken, StoreFull, is_out_of_space, is_system_call_error
 from trizone.storagenode.log.node_log import RecoveredReplica
 from trizone.storagenode.log.recovered import (
     founding_membership,
     log_summary,
 )
 from trizone.storagenode.replicas.context import ReplicaEvents
-from trizone.storagenode.replicas.health import WHOLE, Damage, Found, after_restart, step
+from trizone.storagenode.replicas.health import WHOLE, Damage, Found, Unchecked, after_restart, step
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.last_copies import LastCopies
 from trizone.storagenode.replicas.node_parts import NodeParts
@@ -60,6 +60,7 @@ from trizone.storagenode.storage.store import StoreError
 
 OPENS_PER_TURN = 32
 """A node that returns may open thousands of replicas. Heartbeats must pass between them."""
+NO_PAGE_TABLE = "its store has no page table yet"
 
 _log = logging.getLogger(__name__)
 
@@ -134,7 +135,8 @@ class Replicas:
         if is_in_doubt and self._custody.is_kept(ids):
             self._custody.set_aside(ids, health.reason)
         while (hosted := self._add_if_readable(found, place, origin, store := self._custody.open(ids))) is None:
-            pass
+            if not store.is_proved:
+                health = step(health, Unchecked(NO_PAGE_TABLE))
         is_lost = not store.applied().position
         if store.is_stand_in:
             reason = self._custody.suspects.pop(ids)
@@ -156,13 +158,15 @@ class Replicas:
     def _add_if_readable(
         self, found: RecoveredReplica, place: Partition | None, origin: InitialState, store: LmdbStore
     ) -> HostedReplica | None:
-        """Add the replica. If its state machine meets damage in the store, set that aside and return None."""
+        """Add the replica. If the store is not proved, or its machine meets damage, set it aside and return None."""
         try:
             if (applied := store.applied().position) > found.last_position:
                 raise LogBroken(
                     f"the log ends at position {found.last_position} of partition {found.partition}, but position "
                     f"{applied} was applied, so that the end of the log is lost: {LogCorrupt.REMEDY}"
                 )
+            if not store.is_proved:
+                raise StoreBroken(NO_PAGE_TABLE)
             return self._add(found.partition, found.replica, place, origin, store)
         except BaseException as error:
             store.close()

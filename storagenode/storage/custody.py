@@ -153,9 +153,9 @@ class Custody:
                 self.set_aside(ids, error)
         return self._stores.stand_in(*ids) if ids in self.suspects else self._stores.open(*ids)
 
-    def reopen(self, ids: Ids, *, trusts_cache: bool = False) -> LmdbStore:
+    def reopen(self, ids: Ids, *, trusts_cache: bool = False, ignores_table: bool = False) -> LmdbStore:
         """Return a suspect to its checkpoint, check its pages, and open it. Raises StoreError, OSError."""
-        return self._stores.reopen(*ids, trusts_cache=trusts_cache)
+        return self._stores.reopen(*ids, trusts_cache=trusts_cache, ignores_table=ignores_table)
 
     def set_aside(self, ids: Ids, damage: object) -> None:
         """List a damaged store among the suspects, or move it to the trash if it is not kept. Raises OSError."""

@@ -76,12 +76,9 @@ ENCRYPTION_KEY: Final = META + b"\x00encryption"
 """Takes the place of `SUM_KEY` in an encrypted store (storagenode.storage.encrypted_rows)."""
 RELEASED_KEY: Final = META + b"\x00released"
 """CRC-32 u32, position u64 at which this replica of a sealed partition deleted its children's rows."""
-TALLIED_KEY: Final = META + b"\x00-tallied"
-"""CRC-32 u32, and the state that the tallies describe: position u64, CRC-32 of the sum's row with its lowest bit set
-u32. It is the first of all rows, because a page with a damaged count loses its last ones."""
-TALLY: Final = META + b"\x00t"
-"""+ the first key of a group of rows → its tally u64 (storagenode.storage.integrity.tallies)."""
-OWN_KEYS: Final = frozenset((FORMAT_KEY, APPLIED_KEY, SUM_KEY, ENCRYPTION_KEY, RELEASED_KEY, TALLIED_KEY))
+FORMER_TALLIES: Final = (META + b"\x00-tallied", META + b"\x00t")
+"""Releases 0.4.0 to 0.7.0 kept sums over groups of rows under these prefixes. Nothing reads them, and no copy does."""
+OWN_KEYS: Final = frozenset((FORMAT_KEY, APPLIED_KEY, SUM_KEY, ENCRYPTION_KEY, RELEASED_KEY))
 _NAMED: Final = META + b"\x01"
 
 KEY_BYTES_MAX: Final = 1978

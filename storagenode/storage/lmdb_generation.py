@@ -13,7 +13,7 @@ from trizone.cluster.lmdb.meta import DATA_FILE
 from trizone.cluster.runtime.disk import Disk, File
 from trizone.storagenode.storage.checkpoints.record import reserve_record
 from trizone.storagenode.storage.generations import Generations, Ids
-from trizone.storagenode.storage.integrity.verified_reads import Row, Transaction
+from trizone.storagenode.storage.integrity.checked_reads import Row, Transaction
 from trizone.storagenode.storage.lmdb_environment import Environment
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.map_size import FIRST_MAP_BYTES

@@ -3,15 +3,14 @@
 The store is one sorted map of rows, whose kinds `layout` defines. Commits are not synced. Each start returns it to its
 checkpoint (`storage.checkpoints`), from which the log is applied again. `storage.custody` judges one that has none.
 
-LMDB has no checksums, so three checks guard against rows that damage hides. A read verifies the rows beside its key or
-range (`integrity.verified_reads`). *Tallies*, sums over small groups of rows other than items, prove that a group is
-complete (`integrity.tallies`). The *row sum* covers the replicated rows, and a *walk* recomputes it in slices
-(`row_sums`). Every write updates the tallies and the sum in the same transaction.
+LMDB has no checksums. A *page table* has one for each page, and every read and write is checked against it
+(`integrity.page_table`). The *row sum* covers the replicated rows, so that replicas can be compared, and a *walk*
+recomputes it in slices (`row_sums`). Every write updates the sum in the same transaction.
 """
 
 import copy
 import threading
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import Callable, Generator
 from contextlib import closing, suppress
 from functools import partial
 from itertools import islice
@@ -23,18 +22,12 @@ from trizone.cluster.runtime.disk import Disk
 from trizone.dynamo import codec
 from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.batch_writer import BatchWriter
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
-from trizone.storagenode.storage.deflated_rows import inflate_item, is_intact_deflated, plain_header
+from trizone.storagenode.storage.deflated_rows import inflate_item, is_intact_deflated
 from trizone.storagenode.storage.encrypted_rows import ItemPage, ReplicaKeys
 from trizone.storagenode.storage.formats import read_format
-from trizone.storagenode.storage.integrity import tallies
-from trizone.storagenode.storage.integrity.verified_reads import (
-    Row,
-    Transaction,
-    Verify,
-    rows_between,
-    rows_from,
-)
+from trizone.storagenode.storage.integrity.checked_reads import Reading
 from trizone.storagenode.storage.large_stores import LargeStores
 from trizone.storagenode.storage.lmdb_environment import Environment
 from trizone.storagenode.storage.lmdb_walks import WalkReader, new_walk
@@ -47,11 +40,7 @@ from trizone.storagenode.storage.row_sums import (
     Moved,
     RowSum,
     RowWalk,
-    is_summed,
-    item_moved,
     load_sum,
-    row_hash,
-    verify_row,
 )
 from trizone.storagenode.storage.store import Applied, OperationIdRow, Space, StoreBroken, StoreError, WriteBatch
 from trizone.storagenode.storage.store_folder import StoreFolder
@@ -79,6 +68,7 @@ class LmdbStore:
         syncs: bool = True,
         disk: Disk | None = None,
         large: LargeStores = LargeStores(),  # noqa: B008
+        ignores_table: bool = False,
     ) -> None:
         """Open the store at `path`, or create it in an existing folder. Without a path, it stays in memory.
 
@@ -88,12 +78,14 @@ class LmdbStore:
         - `syncs`: if False, `sync` does nothing.
         - `disk`: the store has checkpoints on this disk.
         - `large`: the rule by which it is large.
+        - `ignores_table`: its saved page table is not loaded, so that it is not proved.
 
         Raises StoreBroken if it is damaged or another replica's, and StoreUnknown if a newer version of Trizone wrote
         it.
         """
+        tables = None if ignores_table else disk
         self._environment: Environment | MemoryEnvironment = (
-            Environment(path, map_bytes) if path and later_on is None else MemoryEnvironment(later_on, path)
+            Environment(path, map_bytes, tables) if path and later_on is None else MemoryEnvironment(later_on, path)
         )
         self.pages = self._environment.pages
         """Tells which pages of its present file are not in memory."""
@@ -114,10 +106,12 @@ class LmdbStore:
         """Whether its files hold items only as authenticated ciphertexts."""
         try:
             self._keep_checkpoints()
-            self.encrypted = self._raw_meta_row(layout.ENCRYPTION_KEY) is not None
+            self.encrypted = self._environment.get(layout.ENCRYPTION_KEY) is not None
             self._claim(partition, replica, copied=copied)
             self._applied = self._load_applied()
             self._sum = load_sum(self, self._applied.position)
+            if not self._applied.position:
+                self.prove()
             if self.checkpoints is not None:
                 self.checkpoints.opened_at(self._applied.position)
                 self._is_large = self.is_large
@@ -144,6 +138,16 @@ class LmdbStore:
         self._is_large = is_large
 
     @property
+    def is_proved(self) -> bool:
+        """Whether its reads notice every wrong page. A file that came without a page table must be verified first."""
+        return isinstance(self._environment, MemoryEnvironment) or self._environment.table.is_proved
+
+    def prove(self) -> None:
+        """Take the present pages as the right ones, after a walk has verified the rows. Blocks. Raises OSError too."""
+        if isinstance(self._environment, Environment) and not self.is_proved:
+            self._environment.prove()
+
+    @property
     def folder(self) -> StoreFolder:
         """The folder of a store that is on the disk."""
         assert isinstance(self._environment, Environment)
@@ -158,16 +162,16 @@ class LmdbStore:
         """Return an item's stored bytes by its row key, or None."""
         if self.encrypted:
             form, key = self._form(), layout.ITEM + key
-            return form.plain(key, self._environment.get(key, form.verify))
+            return form.plain(key, self._environment.get(key))
         if self._is_deflated:
-            stored = self._environment.get(layout.ITEM + key, self._verify)
+            stored = self._environment.get(layout.ITEM + key)
             return stored and inflate_item(stored)
-        return self._environment.get(layout.ITEM + key, verify_row)
+        return self._environment.get(layout.ITEM + key)
 
     def item_size(self, key: bytes) -> int:
         """Return the size of a verified item by its row key, or 0. A deflated one is not inflated for that."""
         if self._is_deflated and not self.encrypted:
-            stored = self._environment.get(whole_key := layout.ITEM + key, self._verify)
+            stored = self._environment.get(whole_key := layout.ITEM + key)
             if stored and is_intact_deflated(whole_key, stored):
                 return codec.size_of(stored)
             stored = stored and inflate_item(stored)
@@ -189,12 +193,9 @@ class LmdbStore:
         low, high = layout.row_range(start, end, index)
         prefix = layout.row_prefix(index)
 
-        def read(reading: Transaction) -> Rows:
-            if not (self.encrypted or self._is_deflated):
-                return rows_between(reading, low, high, verify_row, skipped=len(prefix), reverse=reverse)
-            form = self._form()
-            rows = rows_between(reading, low, high, form.verify, skipped=len(prefix), reverse=reverse)
-            return form.plain_items(rows, prefix)
+        def read(reading: Reading) -> Rows:
+            rows = reading.rows_between(low, high, skipped=len(prefix), reverse=reverse)
+            return self._form().plain_items(rows, prefix) if self.encrypted or self._is_deflated else rows
 
         if self.encrypted:
             self.keys.require()
@@ -204,8 +205,8 @@ class LmdbStore:
         """Return a page of items or index entries, faster than `scan` would."""
         form = self._form() if self.encrypted or self._is_deflated else None
 
-        def read(reading: Transaction) -> ItemPage:
-            rows = rows_between(reading, low, high, verify_row if form is None else form.verify, reverse=reverse)
+        def read(reading: Reading) -> ItemPage:
+            rows = reading.rows_between(low, high, reverse=reverse)
             try:
                 if form is None:
                     return codec.open_page(islice(rows, rows_max), size_max)
@@ -217,33 +218,20 @@ class LmdbStore:
 
     def row(self, key: bytes) -> bytes | None:
         """Return the value of a row of any kind by its full store key, or None."""
-        if tallies.is_tallied(key) and isinstance(self._environment, Environment):  # only a disk hides rows
-            self._read(partial(tallies.require_group, key=key))
-        value = self._environment.get(key, self._verifier_for(key))
+        value = self._environment.get(key)
         return self._form().plain(key, value) if self.encrypted or self._is_deflated else value
 
     def rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes]]:
         """Yield the rows of any kind with low <= full store key < high."""
-        return self._checked_rows(low, high, self._plain_rows)
+        return self._environment.scan(lambda reading: self._plain_rows(reading.rows_between(low, high)))
 
     def uninflated_rows(self, low: bytes, high: bytes) -> Generator[tuple[bytes, bytes]]:
         """As `rows`, but deflated values stay so. They may be written to any store that `deflates`."""
-        return self._checked_rows(low, high, self._decrypted)
+        return self._environment.scan(lambda reading: self._decrypted(reading.rows_between(low, high)))
 
     def meta(self, name: bytes) -> bytes | None:
         """Return the value of a named metadata row, or None."""
         return self.row(layout.meta_key(name))
-
-    def _checked_rows(self, low: bytes, high: bytes, decode: Callable[[Rows], Rows]) -> Generator[Row]:
-        """Yield the decoded rows of a range, checked for completeness against their tallies."""
-
-        def checked(reading: Transaction) -> Rows:
-            rows = rows_between(reading, low, high, self._verifier_for(low))
-            if isinstance(self._environment, MemoryEnvironment):
-                return decode(rows)
-            return decode(tallies.complete_rows(reading, rows, low, high))
-
-        return self._environment.scan(checked)
 
     def _plain_rows(self, rows: Rows) -> Rows:
         """Decrypt and inflate stored rows of any kinds, in any order. Any thread may iterate over the result.
@@ -258,29 +246,6 @@ class LmdbStore:
 
     def _form(self) -> RowForm:
         return RowForm(self.keys if self.encrypted else None, self._is_deflated)
-
-    def _read[T](self, read: Callable[[Transaction], T]) -> T:
-        """Run `read` in a read transaction, and return its result."""
-        (result,) = self._environment.scan(lambda reading: (read(reading),))
-        return result
-
-    def _raw_meta_row(self, key: bytes) -> bytes | None:
-        """Return one of the store's own metadata rows, without tallies or decryption, which are not set up yet."""
-        return self._environment.get(key, _verify_meta)
-
-    def _verifier_for(self, key: bytes) -> Verify:
-        """Return the check for the neighbours of a key.
-
-        A tally already proves its rows complete. So a read of those need not fail because an adjacent item is damaged.
-        """
-        return _verify_meta if key[0] in tallies.GROUPS else self._verify
-
-    def _verify(self, key: bytes, stored: bytes) -> None:
-        """Check a stored row's checksum."""
-        if self.encrypted or self._is_deflated:
-            self._form().verify(key, stored)
-        else:
-            verify_row(key, stored)
 
     def applied(self) -> Applied:
         """Return the applied position and counts, from memory."""
@@ -310,65 +275,20 @@ class LmdbStore:
 
     def _write(self, batch: WriteBatch, deflates: bool, writing: lmdb.Transaction[bytes]) -> tuple[int, Moved]:
         """Write the rows; return the new row sum and each row's part in its change."""
-        moved: Moved = []
         is_encrypted, form = self.encrypted or batch.encrypts, None
         if is_encrypted or deflates or self._is_deflated:
             form = RowForm(self.keys if is_encrypted else None, deflates or self._is_deflated, deflates)
             if deflates and not self._is_deflated:
                 writing.put(layout.FORMAT_KEY, layout.format_row(*self._owner, deflated=True))
-        put, replace, pop = writing.put, writing.replace, writing.pop
-        tally_changes = tallies.FollowedTallyChanges(moved) if self._sum.is_followed else tallies.TallyChanges()
-        if batch.has_blocks and self._may_append(batch, writing):  # a bulk load in key order
-            moved += self._append(batch, writing, form)
-        else:
-            for item, value in sorted(batch.items.items()):  # neighbours share pages in the CPU's cache
-                key = layout.ITEM + item
-                if form is None:
-                    before = pop(key) if value is None else replace(key, value)
-                else:
-                    before = form.summed(key, pop(key) if value is None else replace(key, form.stored(key, value)))
-                moved.append((key, item_moved(key, before, value)))
-        for key, value in layout.other_rows(batch):
-            stored = value if form is None or value is None else form.stored(key, value)
-            before = pop(key) if stored is None else replace(key, stored)
-            if tallies.is_tallied(key):
-                tally_changes.move(key, before, stored)
-            if is_summed(key):
-                before = before if form is None else form.summed(key, before)
-                moved.append((key, row_hash(key, value and plain_header(key, value)) - row_hash(key, before)))
-        if batch.appended:
-            moved += _append_rows(batch.appended, writing, form, tally_changes)
+        moved = BatchWriter(writing, self._environment, form).write(batch)
         if is_encrypted:
             row_sum, row = self._sum.encrypted_after(moved, self.keys)
             if row is not None:  # None without the encryption keys, when the sum is unchanged
-                put(layout.ENCRYPTION_KEY, row)
+                writing.put(layout.ENCRYPTION_KEY, row)
         else:
             row_sum = self._sum.after(moved)
-            put(layout.SUM_KEY, layout.encode_sum(batch.applied.position, row_sum))
-        if batch.forget_operation_ids_before:
-            _delete_old_ids(writing, batch.forget_operation_ids_before, tally_changes)
-        if batch.forget_changes_to:
-            rows_max = layout.changes_to_forget(batch)
-            batch.leaves_changes = _delete_old_changes(writing, batch.forget_changes_to, rows_max, tally_changes)
-        tally_changes.write(writing, batch.applied.position)
+            writing.put(layout.SUM_KEY, layout.encode_sum(batch.applied.position, row_sum))
         return row_sum, moved
-
-    def _may_append(self, batch: WriteBatch, writing: lmdb.Transaction[bytes]) -> bool:
-        """Return whether the store is in LMDB, and all the batch's items sort behind its last row."""
-        if not batch.items or isinstance(self._environment, MemoryEnvironment):
-            return False
-        with writing.cursor() as cursor:
-            return cursor.last() and cursor.key() < layout.ITEM + min(batch.items)
-
-    def _append(self, batch: WriteBatch, writing: lmdb.Transaction[bytes], form: RowForm | None) -> Moved:
-        """Write the items behind the last row. That takes half the time of inserting them, and fills each page."""
-        rows = [(layout.ITEM + item, value) for item, value in sorted(batch.items.items()) if value is not None]
-        stored = rows if form is None else [(key, form.stored(key, value)) for key, value in rows]
-        with writing.cursor() as cursor:
-            _, added = cursor.putmulti(stored, append=True)
-        if added != len(rows):
-            raise StoreBroken("a damaged page has rows out of order")
-        return [(key, item_moved(key, None, value)) for key, value in rows]
 
     def row_sum(self) -> int:
         """Return the sum of the rows' hashes, from memory."""
@@ -453,18 +373,14 @@ class LmdbStore:
             self._sum.void()
 
     def _has_rows_besides(self, key: bytes) -> bool:
-        return self._read(lambda reading: any(found != key for found, _ in rows_from(reading, ALL[0])))
+        with closing(self._environment.scan(lambda reading: reading.rows_between(*ALL))) as rows:
+            return any(found != key for found, _ in rows)
 
     def _load_applied(self) -> Applied:
-        """Read the applied state, and tally a store that an older release has written."""
-        row = self._raw_meta_row(layout.APPLIED_KEY)
-        applied = layout.decode_applied(row)
-        if row is None:
-            if self._has_rows_besides(layout.FORMAT_KEY):
-                raise StoreBroken("the store has rows, but no applied position")
-        elif not self._read(partial(tallies.are_current, position=applied.position)):
-            self._environment.write(partial(tallies.tally_again, position=applied.position), self._end_walk)
-        return applied
+        row = self._environment.get(layout.APPLIED_KEY)
+        if row is None and self._has_rows_besides(layout.FORMAT_KEY):
+            raise StoreBroken("the store has rows, but no applied position")
+        return layout.decode_applied(row)
 
     def _claim(self, partition: int, replica: int, *, copied: bool) -> None:
         """Check the store's owner and format. Raises StoreUnknown if it is from a newer version."""
@@ -489,54 +405,3 @@ class LmdbStore:
 def memory_store() -> LmdbStore:
     """Return an empty store that never gets a file, and so can be neither copied nor pinned."""
     return LmdbStore("", 0, 0)
-
-
-def _verify_meta(key: bytes, value: bytes) -> None:
-    """Check a row only if it sorts before the items, as metadata rows do."""
-    if key < layout.ITEM:
-        verify_row(key, value)
-
-
-def _append_rows(
-    rows: Sequence[Row], writing: lmdb.Transaction[bytes], form: RowForm | None, tally_changes: tallies.TallyChanges
-) -> Moved:
-    """Write sorted rows of any kinds behind the last one, which fills each page."""
-    stored = rows if form is None else [(key, form.stored(key, value)) for key, value in rows]
-    with writing.cursor() as cursor:
-        if cursor.putmulti(stored, append=True)[1] != len(rows):
-            raise StoreBroken("a damaged page has rows out of order")
-    for key, value in stored:
-        if tallies.is_tallied(key):
-            tally_changes.move(key, None, value)
-    return [(key, row_hash(key, plain_header(key, value))) for key, value in rows if is_summed(key)]
-
-
-def _delete_old_ids(writing: lmdb.Transaction[bytes], position: int, tally_changes: tallies.TallyChanges) -> None:
-    """Delete the oldest operation id rows that end before `position`, at most `FORGOTTEN_ROWS_MAX` of them."""
-    with writing.cursor() as cursor:
-        found = cursor.set_range(layout.OPERATION_IDS)
-        for _ in range(layout.FORGOTTEN_ROWS_MAX):
-            key, value = cursor.item()
-            if not found or not key.startswith(layout.OPERATION_IDS):
-                return
-            if layout.last_position_of(key, value) >= position:
-                return
-            tally_changes.move(key, value, None)
-            cursor.delete()
-            found = bool(cursor.key())
-
-
-def _delete_old_changes(
-    writing: lmdb.Transaction[bytes], position: int, rows_max: int, tally_changes: tallies.TallyChanges
-) -> bool:
-    """Delete the oldest change rows up to `position`, `rows_max` at the most. Return whether more may be left."""
-    end = layout.change_key(position + 1)
-    with writing.cursor() as cursor:
-        found = cursor.set_range(layout.CHANGE)
-        for _ in range(rows_max):
-            if not found or not layout.CHANGE <= (key := cursor.key()) < end:
-                return False
-            tally_changes.move(key, cursor.value(), None)
-            cursor.delete()
-            found = bool(cursor.key())
-    return True

@@ -9,11 +9,11 @@ from collections.abc import Callable
 from contextlib import closing
 
 from trizone.cluster.lmdb.lock import allocate_lock_file
-from trizone.cluster.lmdb.meta import DATA_FILE
+from trizone.cluster.lmdb.meta import DATA_FILE, PageFault
 from trizone.cluster.lmdb.structure import structural_damage
 from trizone.cluster.runtime.disk import Disk
 from trizone.migration.node_folder import remove_half_restored
-from trizone.storagenode.core.store_errors import StoreBroken, is_out_of_space
+from trizone.storagenode.core.store_errors import PagesAltered, StoreBroken, is_out_of_space
 from trizone.storagenode.storage.begun_stores import BegunStores
 from trizone.storagenode.storage.checkpoints.record import (
     CheckpointKind,
@@ -25,6 +25,7 @@ from trizone.storagenode.storage.checkpoints.record import (
     uncache_store,
 )
 from trizone.storagenode.storage.generations import Generations, Judge
+from trizone.storagenode.storage.integrity.checked_file import matches_saved_table
 from trizone.storagenode.storage.large_stores import LargeStores
 from trizone.storagenode.storage.lmdb_generation import LmdbGeneration
 from trizone.storagenode.storage.lmdb_store import LmdbStore
@@ -60,10 +61,12 @@ class LmdbStores:
             self._disk.sync_directory(self._directory)
         return self._open(partition, replica)
 
-    def _open(self, partition: int, replica: int) -> LmdbStore:
+    def _open(self, partition: int, replica: int, *, ignores_table: bool = False) -> LmdbStore:
         """Open the store in a replica's own folder. One that has applied anything has a checkpoint afterwards."""
         allocate_lock_file(self._disk, path := self._path(partition, replica))
-        store = LmdbStore(path, partition, replica, syncs=self._syncs, disk=self._disk, large=self.large)
+        store = LmdbStore(
+            path, partition, replica, syncs=self._syncs, disk=self._disk, large=self.large, ignores_table=ignores_table
+        )
         try:
             self._disk.sync_directory(path)
             assert store.checkpoints is not None
@@ -86,10 +89,13 @@ class LmdbStores:
         store.is_stand_in = True
         return store
 
-    def reopen(self, partition: int, replica: int, *, trusts_cache: bool = False) -> LmdbStore:
+    def reopen(
+        self, partition: int, replica: int, *, trusts_cache: bool = False, ignores_table: bool = False
+    ) -> LmdbStore:
         """Return a closed store to its checkpoint, check its pages, by default as the disk has them, and open it.
 
-        A generation that was not chosen gives way to the former one. Raises StoreError.
+        A generation that was not chosen gives way to the former one. Without a page table, or if it `ignores_table`,
+        only the pages' structure is checked. Raises PagesAltered if they differ from the table, and other StoreErrors.
         """
         self._generations.fall_back((partition, replica))
         if not self._disk.exists(f"{(path := self._path(partition, replica))}/{DATA_FILE}"):
@@ -97,9 +103,13 @@ class LmdbStores:
         if not trusts_cache:
             uncache_store(self._disk, path)
         roll_back(self._disk, path)  # without a valid record, the newest state may still prove intact
-        if damage := self.structural_damage(partition, replica):
+        try:
+            is_checked = not ignores_table and matches_saved_table(self._disk, path)
+        except PageFault as fault:
+            raise PagesAltered(str(fault)) from fault
+        if not is_checked and (damage := self.structural_damage(partition, replica)):
             raise StoreBroken(damage)
-        return self._open(partition, replica)
+        return self._open(partition, replica, ignores_table=ignores_table)
 
     def has_begun(self, partition: int, replica: int) -> bool:
         """Whether the replica's store began in memory, in this run or an earlier one, and was not retired since."""

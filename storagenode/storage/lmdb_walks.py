@@ -11,12 +11,11 @@ from typing import Final
 
 from trizone.cluster.lmdb.meta import FileState, PageFault, newest_state
 from trizone.cluster.system.page_cache import stop_readahead, thread_disk_reads
-from trizone.storagenode.storage import layout
+from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
-from trizone.storagenode.storage.integrity import tallies
+from trizone.storagenode.storage.integrity.checked_reads import CheckedReading, Reading, Row
 from trizone.storagenode.storage.integrity.file_walk import FileWalk, WalkStage
 from trizone.storagenode.storage.integrity.own_rows import verify_own_rows
-from trizone.storagenode.storage.integrity.verified_reads import Row, Transaction, reachable_rows
 from trizone.storagenode.storage.lmdb_environment import Environment
 from trizone.storagenode.storage.memory_environment import MemoryEnvironment
 from trizone.storagenode.storage.row_form import Rows
@@ -26,13 +25,11 @@ from trizone.storagenode.storage.store_folder import StoreFolder
 FILE_ORDER_BYTES_MIN: Final = 64 << 10
 """A smaller store has so few pages that it is walked by key."""
 
-_ITEM: Final = layout.ITEM[0]
-
 
 def new_walk(environment: Environment | MemoryEnvironment) -> RowWalk:
     """Return the kind of walk that suits a store which is written meanwhile."""
     if isinstance(environment, Environment) and environment.space().live >= FILE_ORDER_BYTES_MIN:
-        return FileWalk(environment.page_bytes, environment.pages)
+        return FileWalk(environment.table, environment.pages)
     return RowWalk()
 
 
@@ -69,29 +66,28 @@ class WalkReader:
             return partial(walk.sweep, file.read, self._check, rows)
         return partial(walk.plan, file.state_after(transaction), file.read, rows)
 
-    def _pin(self, reading: Transaction) -> Iterator[int]:
+    def _pin(self, reading: CheckedReading) -> Iterator[int]:
         """Yield the id of the transaction's state, which is kept until the generator is closed."""
         if self.walk.is_new:
             verify_own_rows(reading, self.keys)
-        yield reading.id()
+        yield reading.transaction.id()
 
     def _rows(self, ranges: list[KeyRange]) -> Rows:
         """Yield the plain rows of some ranges, from one read transaction."""
-        is_new, checked, keys, plain_rows = self.walk.is_new, self.walk.found, self.keys, self.plain_rows
+        is_new, keys, plain_rows = self.walk.is_new, self.keys, self.plain_rows
 
-        def read(reading: Transaction) -> Rows:
+        def read(reading: Reading) -> Rows:
             if is_new:
                 verify_own_rows(reading, keys)
             for low, high in ranges:
                 if low < high:
-                    stored = reachable_rows(reading, low, None if high == ALL[1] else high)
-                    yield from plain_rows(_balanced(stored, checked))
+                    yield from plain_rows(_stored_rows(reading, low, high))
 
         return self.environment.scan(read)
 
     def _check(self, stored: Iterable[Row]) -> RowCheck:
         checked = RowCheck()
-        checked.take(self.plain_rows(_balanced(stored, checked)))
+        checked.take(self.plain_rows(row for row in stored))
         return checked
 
 
@@ -110,12 +106,22 @@ def _voiding_on_error(walk: RowWalk) -> Iterator[None]:
         raise
 
 
-def _balanced(stored: Iterable[Row], checked: RowCheck) -> Rows:
-    """Pass on stored rows, and add them to the balance of the tallies."""
-    for row in stored:
-        if row[0][0] != _ITEM:
-            checked.total += tallies.balance_of(*row)
-        yield row
+def _stored_rows(reading: Reading, low: bytes, high: bytes) -> Rows:
+    if isinstance(reading, CheckedReading) and not reading.is_proved:
+        return _reachable_rows(reading, low, high)
+    return reading.rows_between(low, high)
+
+
+def _reachable_rows(reading: CheckedReading, low: bytes, high: bytes) -> Rows:
+    """Yield the rows of a range, which must be in order and found by lookups. An unproved table does not show that."""
+    find, last = reading.transaction.get, b""
+    for row in reading.rows_between(low, ALL[1]):
+        if row[0] <= last or find(row[0]) is None:
+            raise StoreBroken("a damaged page hides rows, or has them out of order")
+        if last >= high:  # that row may have been a leftover at the end of a page whose count is too high
+            return
+        if (last := row[0]) < high:
+            yield row
 
 
 class _StoreFile:

@@ -5,7 +5,7 @@ a test uses once. The log has everything that is in here. An empty store that on
 """
 
 from bisect import bisect_left
-from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Generator, Iterable, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
@@ -14,7 +14,7 @@ from trizone.cluster.lmdb.meta import DATA_FILE
 from trizone.cluster.runtime.disk import Disk
 from trizone.storagenode.core.store_errors import StoreBroken, StoreError, StoreFull, is_out_of_space
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.integrity.verified_reads import Verify
+from trizone.storagenode.storage.integrity.checked_reads import Row
 from trizone.storagenode.storage.lmdb_environment import Environment
 from trizone.storagenode.storage.paging.lookups import IN_MEMORY
 from trizone.storagenode.storage.store import Space
@@ -24,7 +24,7 @@ BYTES_MAX: Final = 64 << 10
 
 
 class _Cursor:
-    """The part of LMDB's cursor that stores use."""
+    """The part of LMDB's cursor that writes use."""
 
     def __init__(self, rows: _Rows) -> None:
         self._rows = rows
@@ -34,21 +34,6 @@ class _Cursor:
     def set_range(self, key: bytes) -> bool:
         self._at = bisect_left(self._keys, key)
         return self._at < len(self._keys)
-
-    def set_key(self, key: bytes) -> bool:
-        return self.set_range(key) and self.key() == key
-
-    def next(self) -> bool:
-        self._at += 1
-        return self._at < len(self._keys)
-
-    def prev(self) -> bool:
-        self._at -= 1
-        return self._at >= 0
-
-    def last(self) -> bool:
-        self._at = len(self._keys)
-        return self.prev()
 
     def key(self) -> bytes:
         return self._keys[self._at] if self._at < len(self._keys) else b""
@@ -67,17 +52,6 @@ class _Cursor:
         """Write rows, and return how many were given and how many were new."""
         return len(rows), sum(self._rows.replace(key, value) is None for key, value in rows)
 
-    def iterprev(self, *, values: bool = True) -> Iterator[Any]:
-        return self._iterate(self._keys[self._at :: -1], values)
-
-    def iternext(self, *, values: bool = True) -> Iterator[Any]:
-        return self._iterate(self._keys[self._at :], values)
-
-    __iter__ = iternext
-
-    def _iterate(self, keys: list[bytes], values: bool) -> Iterator[Any]:
-        return zip(keys, map(self._rows.get, keys), strict=True) if values else iter(keys)
-
     def __enter__(self) -> _Cursor:
         return self
 
@@ -86,7 +60,10 @@ class _Cursor:
 
 
 class _Rows:
-    """One version of all rows, with the part of LMDB's transaction that stores use. It never changes once committed."""
+    """One version of all rows, as a `Reading` and as the part of LMDB's transaction that writes use.
+
+    It never changes once it is committed.
+    """
 
     def __init__(self, values: dict[bytes, bytes], size: int) -> None:
         self.values = values
@@ -116,6 +93,12 @@ class _Rows:
 
     put, delete = replace, pop
 
+    def rows_between(self, low: bytes, high: bytes, *, skipped: int = 0, reverse: bool = False) -> Generator[Row]:
+        keys = self.sorted_keys()
+        keys = keys[bisect_left(keys, low) : bisect_left(keys, high)]
+        for key in reversed(keys) if reverse else keys:
+            yield key[skipped:], self.values[key]
+
     def cursor(self) -> _Cursor:
         return _Cursor(self)
 
@@ -139,7 +122,7 @@ class MemoryEnvironment:
         """Whether further writes belong into LMDB."""
         return self._rows.size > BYTES_MAX and self._disk is not None
 
-    def get(self, key: bytes, _verify: Verify) -> bytes | None:
+    def get(self, key: bytes) -> bytes | None:
         """The value of one row."""
         return self._rows.values.get(key)
 
@@ -157,6 +140,9 @@ class MemoryEnvironment:
         result = change(rows)
         self._rows = rows
         return result
+
+    def require_keys(self, keys: Sequence[bytes], deleted: Collection[bytes] = ()) -> None:
+        """Do nothing, since only a disk loses writes."""
 
     def space(self) -> Space:
         """The rows' own bytes."""

@@ -21,6 +21,7 @@ from trizone.storagenode.core.store_errors import ReadInterrupted, StoreBroken
 from trizone.storagenode.storage.checkpoints.keeping import PinnedState
 from trizone.storagenode.storage.compact_size import compact_bytes
 from trizone.storagenode.storage.file_pieces import as_broken, encode_piece
+from trizone.storagenode.storage.integrity.page_table import PageTable
 from trizone.storagenode.storage.range_shares import range_shares
 from trizone.storagenode.storage.row_form import Convert
 from trizone.storagenode.storage.snapshot_manifest import CHUNK_BYTES
@@ -37,9 +38,10 @@ class PinnedFile:
     They raise StoreBroken for damage, ReadInterrupted once the pin has ended, and OSError if they may be repeated.
     """
 
-    def __init__(self, folder: StoreFolder, page_bytes: int, applied: Applied, pin: PinnedState) -> None:
+    def __init__(self, folder: StoreFolder, table: PageTable, applied: Applied, pin: PinnedState) -> None:
         """`pin` is a read transaction on the file's newest state, which has `applied` so much."""
         self.applied = applied
+        self._table, page_bytes = table, table.page_bytes
         self._read = folder.open_data(lambda path: _open_for_reads(path, page_bytes))
         with as_broken(), closing(folder.open_data(LocalDisk().open)) as file:
             pages = meta_pages(read_meta(file, page_bytes, pin.id()))
@@ -65,15 +67,16 @@ class PinnedFile:
         """Return the state's free list, which the first call reads."""
         if self._free is None:
             with self._reading() as read:
-                self._free = FreeList(read, self.state)
+                self._free = FreeList(partial(self._table.read_checked, read), self.state)
         return self._free
 
     def piece(self, number: int) -> bytes:
-        """Return a piece in the form of `file_pieces`."""
+        """Return a piece in the form of `file_pieces`, whose pages have passed the page table."""
         is_free, page_bytes = self.free_list().is_free, self.state.page_bytes
         count = CHUNK_BYTES // page_bytes
         with self._reading() as read:
             pages = used_pages(read, page_bytes, is_free, number * count, count)
+            self._table.require_used(number * count, pages, is_free)
         if not number:
             pages[: len(self._metas)] = self._metas
         piece = encode_piece(number, pages, page_bytes, is_free, number * count, self._run_ends[number])

@@ -1,8 +1,7 @@
 """Turns a store's plain rows into those of its file and back: a value is first deflated, and then encrypted. Pure.
 
 `deflated_rows` and `encrypted_rows` define the two steps. All that lies above this layer sees plain rows: checksums,
-row sums, sizes and capacity units. Only tallies and the file itself have the stored ones, and a range
-copy passes deflated ones on.
+row sums, sizes and capacity units. Only the file has the stored ones, and a range copy passes deflated ones on.
 """
 
 from collections.abc import Callable, Generator
@@ -16,14 +15,12 @@ from trizone.storagenode.storage.deflated_rows import (
     deflate,
     inflate,
     inflate_item,
-    is_intact_deflated,
     may_shrink,
     plain_header,
 )
-from trizone.storagenode.storage.encrypted_rows import ENCRYPTED_KINDS, UNREADABLE, ItemPage, ReplicaKeys
+from trizone.storagenode.storage.encrypted_rows import UNREADABLE, ItemPage, ReplicaKeys
 from trizone.storagenode.storage.formats import read_format
-from trizone.storagenode.storage.integrity import tallies
-from trizone.storagenode.storage.integrity.verified_reads import Row
+from trizone.storagenode.storage.integrity.checked_reads import Row
 from trizone.storagenode.storage.row_sums import verify_row
 
 Rows = Generator[Row]
@@ -59,17 +56,6 @@ class RowForm:
         value = stored if self._keys is None else self._keys.decrypt(key, stored)
         return plain_header(key, value) if self._inflates and value else value
 
-    def verify(self, key: bytes, stored: bytes) -> None:
-        """Check a row's checksum, unless it is encrypted and the keys are missing. Raises as `verify_row` does."""
-        if self._keys is not None and key[0] in ENCRYPTED_KINDS:
-            if self._keys.cipher is None:
-                return
-            stored = self._keys.decrypt(key, stored) or b""
-        if not self._inflates:
-            verify_row(key, stored)
-        elif not is_intact_deflated(key, stored):
-            verify_row(key, inflate(key, stored))
-
     def plain_rows(self, rows: Rows) -> Rows:
         """Yield rows of any kinds, in any order, with their plain values."""
         if self._keys is not None:
@@ -94,11 +80,11 @@ class RowForm:
             return codec.open_page(islice(items, rows_max), size_max)
 
     def deflated_copy(self, rows: list[Row]) -> list[Row]:
-        """Return stored rows with the plain ones deflated, to estimate a copy's size. Sums and tallies stay valid."""
+        """Return stored rows with the plain ones deflated, to estimate a copy's size. Their sum stays valid."""
         return [(key, self._deflated_again(key, stored)) for key, stored in rows]
 
     def _deflated_again(self, key: bytes, stored: bytes) -> bytes:
-        """Deflate a stored value. Keep one that is damaged, or whose tally would change with a newer data key."""
+        """Deflate a stored value. Keep one that is damaged."""
         if key == layout.FORMAT_KEY:
             found = read_format(stored)
             return layout.format_row(found.partition, found.replica, deflated=True)
@@ -107,7 +93,7 @@ class RowForm:
             with suppress(*DAMAGE):
                 verify_row(key, value)
                 again = self.stored(key, value)
-                if len(again) < len(stored) and tallies.counts_alike(key, stored, again):
+                if len(again) < len(stored):
                     return again
         return stored
 

@@ -27,7 +27,6 @@ from trizone.storagenode.core.store_errors import DAMAGE, StoreBroken
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.deflated_rows import inflate, intact_item_header
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys, record_in
-from trizone.storagenode.storage.integrity.tallies import BALANCE_SHIFT
 from trizone.storagenode.storage.paging.lookups import RowLookup, RowRange
 from trizone.storagenode.storage.store import StoreRows
 
@@ -40,7 +39,7 @@ _number: Final = int.from_bytes
 _WITH_HEADER: Final = (layout.ITEM[0], layout.TOMBSTONE[0], layout.LOCAL_INDEX[0])
 _NOT_SUMMED: Final = (layout.CHANGE[0], layout.OPERATION_IDS[0], layout.DEFERRED[0])
 _OWN: Final = layout.META + b"\x00"
-_UNCHECKED_META: Final = (layout.meta_key(b""), layout.TALLY)
+_UNCHECKED_META: Final = (layout.meta_key(b""), *layout.FORMER_TALLIES)
 _ITEM: Final = layout.ITEM[0]
 _PLAIN_ITEM: Final = bytes((codec.VERSION,))
 _TOMBSTONE: Final = layout.TOMBSTONE[0]
@@ -51,10 +50,7 @@ _ALL_HIGH: Final = b"\xff" * 8
 type KeyRange = tuple[bytes, bytes]
 """The whole keys with low <= key < high."""
 type Moved = list[tuple[bytes, int]]
-"""(whole key, by how much the sum changes) of the rows that a write changed.
-
-While a walk runs, it also has the changes of the tallies' balance. They are multiples of `MODULUS`.
-"""
+"""(whole key, by how much the sum changes) of the rows that a write changed."""
 
 
 def is_summed(key: bytes) -> bool:
@@ -114,7 +110,7 @@ class RowCheck:
     size: int = 0
     """Bytes of their keys and values."""
     total: int = 0
-    """The sum of their hashes, and from `BALANCE_SHIFT` on that of their parts in the balance of the tallies."""
+    """The sum of their hashes."""
     damaged_rows: int = 0
     damaged: tuple[str, ...] = ()
     """Descriptions of the first few rows that fail their checksums."""
@@ -123,11 +119,6 @@ class RowCheck:
     def sum(self) -> int:
         """The row sum."""
         return self.total % MODULUS
-
-    @property
-    def balance(self) -> int:
-        """The balance of the tallies."""
-        return (self.total + (1 << BALANCE_SHIFT - 1)) >> BALANCE_SHIFT
 
     def take(self, rows: Iterable[tuple[bytes, bytes]], rows_max: float = inf, size_max: float = inf) -> bytes | None:
         """Verify and sum rows. Return the last one's key if it has reached a limit, or None once there are no more.

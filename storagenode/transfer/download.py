@@ -117,6 +117,11 @@ class Download:
             return False
         return True
 
+    async def prove(self, store: LmdbStore) -> None:
+        """Accept the pages of a store whose rows were verified, here or by its source."""
+        with as_damaged_rows():
+            await self._run(store.prove)
+
     async def discard(self) -> None:
         """Delete the generation, unless it has become the replica's store."""
         with suppress(OSError, StoreError):

@@ -213,6 +213,7 @@ class Installer:
             store = await download.open(hosted, note_step)
             if not (await download.verify(store, note_step) or await fetch.is_vouched_for(download, note_step)):
                 raise RowsDamaged("its source does not confirm the rows, and the keys to verify them here are missing")
+            await download.prove(store)
         except _Unwanted:
             return False
         lineage = Lineage() if store.applied().items else load_lineage(store)  # a released store has no items

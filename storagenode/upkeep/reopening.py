@@ -5,7 +5,8 @@ takes its place, with which the replica logs and votes. The store returns to its
 read from the disk and verified. The replica then applies its log again. This heals all damage outside the checkpoint,
 as from a failed sync, a damaged lock file or bad memory. `repair.py` tries other sources only if it fails.
 
-After a crash by a signal, the start gives every such store a stand-in, and only its pages are checked.
+After a crash by a signal, the start gives every such store a stand-in, and only its pages are checked. It does the same
+for a store without a page table, whose rows must then be verified too.
 """
 
 import logging
@@ -17,7 +18,15 @@ from typing import Final
 from trizone.cluster.runtime.pace import Pace
 from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.core.log_errors import LogBroken, LogCorrupt
-from trizone.storagenode.core.store_errors import DAMAGE, StoreError, StoreLocked, is_out_of_space, is_system_call_error
+from trizone.storagenode.core.store_errors import (
+    DAMAGE,
+    PagesAltered,
+    StoreError,
+    StoreFull,
+    StoreLocked,
+    is_out_of_space,
+    is_system_call_error,
+)
 from trizone.storagenode.replicas.health import LOG_FAULTS, Damage, Found, ReplicaHealth
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
@@ -44,7 +53,12 @@ class _Reopened:
         self.damage: BaseException | None = None
 
     def open(self, custody: Custody, ids: Ids, *, trusts_cache: bool) -> LmdbStore:
-        self._store = custody.reopen(ids, trusts_cache=trusts_cache)
+        """Open the store. If pages differ from their table, it is damaged, and only its rows can tell how badly."""
+        try:
+            self._store = custody.reopen(ids, trusts_cache=trusts_cache)
+        except PagesAltered as error:
+            self.damage = CorruptItem(str(error))
+            self._store = custody.reopen(ids, trusts_cache=True, ignores_table=True)
         return self._store
 
     def choose(self) -> None:
@@ -141,12 +155,23 @@ class Reopening:
         store.keys = keys = hosted.store.keys
         if (row := store.row(layout.ENCRYPTION_KEY)) is not None:
             keys.learn_stored(row)
-        if hosted.health.is_only_unchecked:
+        if hosted.health.is_only_unchecked and store.is_proved:
             return Staged(reopened, store)
         await parts.keys.wait_for(keys)
         try:
-            with suppress(StoreLocked):  # without the keys, the scrub verifies the rows later
-                await require_whole(store, parts.executor, hosted.pages, self._pace.take)
+            await require_whole(store, parts.executor, hosted.pages, self._pace.take)
+        except StoreLocked:  # the scrub verifies the rows later, or `locking.py` asks for it if they are not proved
+            return Staged(reopened, store)
         except RowsDamaged as error:
             reopened.damage = error.__cause__ or error
+        if not store.is_proved and isinstance(reopened.damage, CorruptItem | None):
+            await parts.executor.run(partial(_prove, store, saves=reopened.damage is None))
         return Staged(reopened, store)
+
+
+def _prove(store: LmdbStore, *, saves: bool) -> None:
+    """Accept the pages of a store whose rows are complete. If it `saves`, the next start has their table."""
+    store.prove()
+    if saves and store.checkpoints is not None:
+        with suppress(StoreFull):
+            store.checkpoints.begin(store.applied())()

@@ -1,9 +1,9 @@
 """Scrubs a node's data: searches slowly and continuously for corruption that no request has met yet.
 
-The scrub walks each replica in turn, beginning with the one that was checked longest ago (`scrub_dates`). It verifies
-every row's checksum and compares the sum of all rows with the stored sum, which reveals rows hidden by a flipped bit.
-It also reads the log's full segments. Leaders compare their replicas' sums at common positions (`row_agreement`), where
-two of three outvote the third. `repair` fixes the damage.
+The scrub walks each replica in turn, beginning with the one that was checked longest ago (`scrub_dates`). It compares
+the pages with their table. It also verifies each row's checksum and the sum of all rows, which reveals what faulty
+memory has changed before it was written. Then it reads the log's full segments. Leaders compare their replicas' sums at
+common positions (`row_agreement`), where two of three outvote the third. `repair` fixes the damage.
 """
 
 import asyncio
@@ -185,6 +185,7 @@ class Scrub:
                     self.damaged_rows += walk.found.damaged_rows
                     self._dates.checked(hosted.replica.replica)
                     require_intact(walk, hosted.store)
+                    hosted.store.prove()  # its keys may have come just after its reopening gave up on them
                 await self._pace.take(cost.of_last_slice(walk))
         except StoreLocked:
             return

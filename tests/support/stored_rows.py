@@ -8,7 +8,6 @@ from trizone.dynamo import codec
 from trizone.dynamo.table import DataKey, KeySchema, Table, TableKeys
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys
-from trizone.storagenode.storage.integrity.verified_reads import rows_from
 
 VERSION_AT = {layout.ITEM: 0, layout.LOCAL_INDEX: 0, layout.CHANGE: 4}
 """The kinds of rows that may be deflated, and where their values have 0x81 then."""
@@ -29,7 +28,7 @@ def item(key, body=TEXT):
 
 
 def stored_rows(store):
-    with closing(store._environment.scan(lambda reading: rows_from(reading, b"\0"))) as rows:
+    with closing(store._environment.scan(lambda reading: reading.rows_between(b"\0", b"\xff"))) as rows:
         return dict(rows)
 
 
@@ -55,5 +54,5 @@ def damaged_rows(store):
 
 
 def overwrite(store, key, value):
-    """Change or delete a stored row behind the back of the row sum and the tallies."""
+    """Change or delete a stored row behind the back of the row sum, as faulty memory would."""
     store._environment.write(lambda writing: writing.delete(key) if value is None else writing.put(key, value), list)

@@ -89,7 +89,7 @@ ROUTER_INTERFACE = {"__main__", "embedding", "introspection"}
 ONLY_IN = {
     "lmdb": (
         "trizone/cluster/lmdb/build.py",
-        "storagenode/storage/integrity/verified_reads.py",
+        "storagenode/storage/integrity/checked_file.py",
         "storagenode/storage/lmdb_store.py",
         "storagenode/storage/lmdb_environment.py",
         "autoadmin/consensus/state.py",

@@ -18,7 +18,7 @@ from typing import Final
 import msgspec
 
 from trizone.cluster.wire.replication_pb2 import SnapshotReply
-from trizone.storagenode.storage.integrity.verified_reads import Row
+from trizone.storagenode.storage.integrity.checked_reads import Row
 from trizone.storagenode.storage.lmdb_generation import LmdbGeneration
 from trizone.storagenode.storage.snapshot_manifest import Manifest
 from trizone.storagenode.storage.store import SYNC_BYTES, StoreBroken

@@ -5,7 +5,8 @@ pages are kept from being overwritten. Its *record* is a small file with that st
 can return to it. `upkeep/checkpointing.py` calls `begin`.
 
 A checkpoint is taken in this order: begin a read transaction, the *pin*, which keeps LMDB from reusing the pages of
-this state and of all later ones; sync the file; durably record the state's meta page; end the previous pin.
+this state and of all later ones; sync the file; save its page table (`table_files.py`); durably record the state's meta
+page; end the previous pin.
 
 The log is trimmed behind the checkpoint, so it only advances. The first one of a new generation ends with the renames
 that make it the replica's own (`storage/generations.py`).
@@ -25,9 +26,11 @@ from trizone.storagenode.core.store_errors import StoreBroken, StoreFull, is_out
 from trizone.storagenode.storage.checkpoints.record import (
     describe,
     read_record,
+    recorded_state,
     remove_record,
     write_record,
 )
+from trizone.storagenode.storage.checkpoints.table_files import TableFiles
 from trizone.storagenode.storage.store_folder import StoreFolder
 from trizone.storagenode.storage.write_batch import EMPTY, Applied
 
@@ -51,7 +54,13 @@ class Checkpoints:
     """
 
     def __init__(
-        self, disk: Disk, folder: StoreFolder, page_bytes: int, newest: int, pin: Callable[[], PinnedState]
+        self,
+        disk: Disk,
+        folder: StoreFolder,
+        page_bytes: int,
+        newest: int,
+        pin: Callable[[], PinnedState],
+        tables: TableFiles,
     ) -> None:
         """`pin` begins a read transaction on the newest state."""
         self.newest = newest
@@ -73,7 +82,7 @@ class Checkpoints:
         self.delays_resize = False
         """Set by the environment while it puts off growing its memory map, which ends the pin and so needs a sync."""
         self._disk, self._folder, self._page_bytes = disk, folder, page_bytes
-        self._begin_pin = pin
+        self._begin_pin, self._tables = pin, tables
         self._settle: Callable[[Applied], None] | None = None
         self._applied = EMPTY  # by the last checkpoint that has begun
         # Protects every record that the disk may hold, so it is never newer than one. None if the disk can hold none.
@@ -171,6 +180,7 @@ class Checkpoints:
             self._next = pin = self._begin_pin()
             try:
                 record = self._describe(pin)
+                self._tables.note(recorded_state(record))
             except BaseException:
                 self._cancel_next()
                 raise
@@ -185,6 +195,7 @@ class Checkpoints:
         with self._lock:
             if self._next is not pin:  # closed or overtaken meanwhile
                 return
+            self._tables.save()
             self._next, self.recorded = None, 0
             # If the write fails, the disk may hold either record. The older pin protects both, so then it stays and the
             # new one ends. On success the older one ends. Without an older pin, the new one stays in both cases.
@@ -196,6 +207,7 @@ class Checkpoints:
                     if is_retry:  # the last attempt may have created the file, and not synced its name
                         self._disk.sync_directory(self._folder.path)
                     self._write_has_failed, self._pin = False, pin
+                    self._tables.drop_former()
                     if self._settle is not None:
                         self._settle(self._applied)
                 self.recorded, self.base_position, self.is_settled, self._settle = pin.id(), base_position, True, None

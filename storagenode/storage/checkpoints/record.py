@@ -15,6 +15,7 @@ from typing import Final
 
 from trizone.cluster.lmdb.meta import (
     DATA_FILE,
+    FileState,
     PageFault,
     decode_meta,
     newest_state,
@@ -59,6 +60,11 @@ def describe(data: File, meta_page: bytes) -> bytes:
     # The file may end before the state's last page, if that is free.
     size = min(data.size(), meta.pages * meta.page_bytes)
     return layout.checked(_HEADER.pack(_VERSION, size, crc32(read_roots(data, meta))) + meta_page)
+
+
+def recorded_state(record: bytes) -> FileState:
+    """Return the state of a record that `describe` has made."""
+    return decode_meta(layout.unchecked(record)[_HEADER.size :])
 
 
 def read_record(disk: Disk, folder: str) -> bytes | None:

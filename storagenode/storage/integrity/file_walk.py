@@ -10,8 +10,8 @@ consecutive ranges of keys. Most stores need only one. A pass has three stages:
 No transaction lasts longer than a slice, so the walk does not make the file grow, however slow it is. Instead it
 follows the writes. Suppose that page 7 holds the keys c to f. If d is written after the sweep has checked that leaf,
 the write's change is added to the walk's sum. If it is written before, the rows have moved to another page, and c to f
-become a gap. They also do if page 7 was reused, which its header shows, or if anything in it looks wrong. So only
-LMDB's own reads ever find a row damaged, and what the sweep accepts is what they would have returned.
+become a gap. They also do if page 7 was reused, which its header shows, or if it fails the page table or looks wrong.
+So only LMDB's own reads ever find damage, and what the sweep accepts is what they would have returned.
 """
 
 import heapq
@@ -22,9 +22,10 @@ from enum import Enum, auto
 from itertools import islice
 from typing import Final
 
-from trizone.cluster.lmdb.meta import FileState
+from trizone.cluster.lmdb.meta import FileState, PageFault
 from trizone.storagenode.storage.integrity.packed_keys import PackedKeys
 from trizone.storagenode.storage.integrity.page_sweep import PageSweep, ReadPages
+from trizone.storagenode.storage.integrity.page_table import PageTable
 from trizone.storagenode.storage.integrity.tree_pages import LargeValue, leaf_rows, next_leaves, overflow_value
 from trizone.storagenode.storage.paging.lookups import BranchRun, PageRun, RowLookup, RowRange, StorePages
 from trizone.storagenode.storage.row_sums import ALL, SLICE_BYTES_MAX, KeyRange, RowCheck, RowWalk
@@ -53,13 +54,13 @@ class WalkStage(Enum):
 class FileWalk(RowWalk):
     """Between `begin` and `end`, a slice calls the method of its `stage`: `plan`, `sweep`, or `take` for the `gaps`."""
 
-    def __init__(self, page_bytes: int, pages: StorePages) -> None:
+    def __init__(self, table: PageTable, pages: StorePages) -> None:
         super().__init__()
         self.has_lacked_pages = False
         """Set by a slice that has waited for the disk. No page fault shows that to the node."""
         self._pages = pages
-        self._page_bytes = page_bytes
-        self._pass = _Pass(self.low, page_bytes)
+        self._table = table
+        self._pass = _Pass(self.low, table)
 
     @property
     def stage(self) -> WalkStage:
@@ -82,7 +83,7 @@ class FileWalk(RowWalk):
         """List further leaves of a state that is pinned meanwhile. Without a state, the rest is left to LMDB."""
 
         def read_page(number: int) -> bytes:
-            return read(range(number, number + 1))
+            return _if_written(self._table, number, read(range(number, number + 1)))
 
         if state is None:
             self._pass.leave_rest()
@@ -108,7 +109,7 @@ class FileWalk(RowWalk):
             self.has_lacked_pages = False
             self._pages.suspect()
         if self._pass.is_planned and self.low >= self._pass.high:
-            self._pass = _Pass(self.low, self._page_bytes)
+            self._pass = _Pass(self.low, self._table)
         super().end()
 
     def _settle(self, key: bytes, change: int) -> None:
@@ -119,9 +120,9 @@ class FileWalk(RowWalk):
 class _Pass:
     """Knows which keys of one range the sweep has checked. Leaves are numbered in the order of their keys."""
 
-    def __init__(self, low: bytes, page_bytes: int) -> None:
+    def __init__(self, low: bytes, table: PageTable) -> None:
         self.is_planned = False
-        self._page_bytes = page_bytes
+        self._table, page_bytes = table, table.page_bytes
         self._bounds = PackedKeys(low)  # leaf n has the keys from bound n to bound n + 1
         self._checked, self._written = bytearray(), bytearray()  # a flag for each leaf
         self._leaves, self._leaves_bytes = PageSweep(page_bytes), 0
@@ -183,9 +184,9 @@ class _Pass:
         sweep = self.next_sweep
         accept = self._accept_leaf if sweep is self._leaves else self._accept_value
         for number, first_page, state, content in sweep.take(windows, read):
-            checked = accept(number, first_page, state, content, check)
+            checked = accept(number, first_page, state, _if_written(self._table, first_page, content), check)
             if sweep is self._values and not sweep:
-                self._values, self._values_bytes, self._large = PageSweep(self._page_bytes), 0, []
+                self._values, self._values_bytes, self._large = PageSweep(self._table.page_bytes), 0, []
             if checked is not None:
                 yield checked
 
@@ -224,6 +225,14 @@ class _Pass:
             if (stop := self._checked.find(True, start)) < 0:
                 stop = len(self._checked)
             yield max(low, self._bounds[start]), self._bounds[stop]
+
+
+def _if_written(table: PageTable, first: int, pages: bytes) -> bytes:
+    """Return consecutive pages if they pass the page table, and otherwise nothing."""
+    try:
+        return table.require_run(first, pages)
+    except PageFault, IndexError:
+        return b""
 
 
 def _count(rows: int, rows_each: int) -> int:

@@ -1,17 +1,17 @@
 """Checks the rows in which a store describes itself, such as its format and its row sum.
 
-The *row sum* is the checksum over the store's data. Neither it nor the checksums of groups of rows (`tallies.py`) cover
-these rows, and an open store does not read most of them again. Yet no copy of the store can be opened if one is
-damaged. So every verification of a whole store begins with this check.
+The *row sum* is the checksum over the store's data. It does not cover these rows, and an open store does not read most
+of them again. Yet no copy of the store can be opened if one is damaged. So every verification of a whole store begins
+with this check.
 """
 
 from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.encrypted_rows import ReplicaKeys, record_in
-from trizone.storagenode.storage.integrity.verified_reads import Transaction
+from trizone.storagenode.storage.integrity.checked_reads import Reading
 
 
-def verify_own_rows(reading: Transaction, keys: ReplicaKeys) -> None:
+def verify_own_rows(reading: Reading, keys: ReplicaKeys) -> None:
     """Raise StoreBroken if one of the rows is damaged. An encrypted sum is checked only if its key is at hand."""
     if reading.get(layout.FORMAT_KEY) is None:
         raise StoreBroken("the row with the store's format is missing")

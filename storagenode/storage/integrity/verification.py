@@ -9,7 +9,6 @@ from typing import Final
 
 from trizone.dynamo.codec import CorruptItem
 from trizone.storagenode.core.store_errors import StoreBroken
-from trizone.storagenode.storage.integrity.tallies import require_balanced
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.storage.row_sums import RowWalk
@@ -54,7 +53,6 @@ def expect_step(verification: Verification | None, rows: int, probe: RowProbe) -
 def require_intact(walk: RowWalk, store: LmdbStore) -> None:
     """Judge a complete walk. Raises StoreBroken if any row may be wrong, and CorruptItem if only known ones are."""
     found = walk.found
-    require_balanced(found.balance)
     damaged = f"{found.damaged_rows} rows are damaged ({found.damaged[0]})" if found.damaged else ""
     if found.sum != store.row_sum():
         raise StoreBroken(f"{found.rows} rows are not those that were written" + (damaged and f", and {damaged}"))

@@ -11,7 +11,6 @@ from contextlib import closing
 from typing import Final, cast
 
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.integrity import tallies
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.paging.lookups import (
     EXTENT_PAGES_MAX,
@@ -22,7 +21,7 @@ from trizone.storagenode.storage.paging.lookups import (
     RowRange,
     extents_of,
 )
-from trizone.storagenode.storage.paging.tree import VALUE_BYTES_MAX, group_range
+from trizone.storagenode.storage.paging.tree import VALUE_BYTES_MAX
 from trizone.storagenode.storage.row_sums import RowWalk
 from trizone.storagenode.storage.store import Applied, StoreRows, WriteBatch
 
@@ -81,14 +80,11 @@ class RowProbe:
 
     def expect_rows(self, kind: bytes, keys: Iterable[bytes], access: RowAccess = RowAccess.READ) -> None:
         """Expect the use of rows of one kind, by the rest of their keys."""
-        if access is RowAccess.READ and kind[0] in tallies.GROUPS:
-            self._expected += [lookup for key in keys for lookup in _lookups_of_row(kind + key)]
-        else:
-            self._expected += [(kind + key, access) for key in keys]
+        self._expected += [(kind + key, access) for key in keys]
 
     def expect_range(self, rows: RowRange) -> None:
         """Expect a read of a range."""
-        self._expected += _lookups_of_range(rows)
+        self._expected.append(rows)
 
     def expect_items(self, start: bytes, rows: int, size: int, *, reads_around: bool = False) -> None:
         """Expect a slice of a scan over all items, from a row key on. The scan may look at one more."""
@@ -103,22 +99,16 @@ class RowProbe:
 
     def expect_batch(self, batch: WriteBatch) -> None:
         """Expect a write, including the old rows that it deletes by the way."""
-        their_tallies: dict[bytes, RowAccess] = {}
         for key, value in layout.rows(batch):
-            access = RowAccess.DELETE if value is None else RowAccess.WRITE
-            self._expected.append((key, access))
-            if tallies.is_tallied(key):
-                their_tallies[layout.TALLY + tallies.group_of(key)[0]] = access
-        self._expected += their_tallies.items()
+            self._expected.append((key, RowAccess.DELETE if value is None else RowAccess.WRITE))
         if position := batch.forget_operation_ids_before:
             self._expect_oldest(layout.operation_ids_key(position), layout.FORGOTTEN_ROWS_MAX)
         if position := batch.forget_changes_to:
             self._expect_oldest(layout.change_key(position + 1), layout.changes_to_forget(batch))
 
     def _expect_oldest(self, high: bytes, rows: int) -> None:
-        """Expect the deletion of the first rows of a kind, and of their tallies."""
-        for low, end in ((high[:1], high), (layout.TALLY + high[:1], layout.TALLY + high)):
-            self._expected += [(low, RowAccess.TRIM), RowRange(low, end, rows, VALUE_BYTES_MAX)]
+        """Expect the deletion of the first rows of a kind."""
+        self._expected += [(high[:1], RowAccess.TRIM), RowRange(high[:1], high, rows, VALUE_BYTES_MAX)]
 
     @property
     def rehearsal(self) -> StoreRows:
@@ -149,7 +139,7 @@ class _RowsInMemory:
         return self._store.applied()
 
     def row(self, key: bytes) -> bytes | None:
-        return self._store.row(key) if self._has_pages(_lookups_of_row(key)) else None
+        return self._store.row(key) if self._has_pages([(key, RowAccess.READ)]) else None
 
     def get(self, key: bytes) -> bytes | None:
         return self.row(layout.ITEM + key)
@@ -177,7 +167,7 @@ class _RowsInMemory:
     ) -> Generator[tuple[bytes, bytes]]:
         """Yield rows, whose keys lack `prefix`, and check each piece of their range before it is read."""
         with closing(rows):
-            while self._has_pages(_lookups_of_range(piece)):
+            while self._has_pages([piece]):
                 count = size = 0
                 while count < piece.rows and size < piece.size:
                     if (row := next(rows, None)) is None:
@@ -188,21 +178,3 @@ class _RowsInMemory:
                     size += len(row[1])
                 low, high = (piece.low, last) if piece.reverse else (last + b"\0", piece.high)
                 piece = piece._replace(low=low, high=high, rows=REHEARSED_ROWS, size=REHEARSED_BYTES)
-
-
-def _lookups_of_row(key: bytes) -> list[RowLookup]:
-    """Return what a read of one row touches. If it has a tally, that is its whole group."""
-    if not tallies.is_tallied(key):
-        return [(key, RowAccess.READ)]
-    low, high = tallies.group_of(key)
-    return [group_range(low, high), group_range(layout.TALLY + low, layout.TALLY + high)]
-
-
-def _lookups_of_range(rows: RowRange) -> list[RowLookup]:
-    """Return what a read of a range touches. Tallied rows are read in whole groups, and with their tallies."""
-    if not tallies.is_tallied(rows.low):
-        return [rows]
-    low = tallies.group_of(rows.low)[0]
-    high = tallies.group_of(rows.high)[1] if rows.high[:1] == rows.low[:1] else rows.high
-    their_tallies = RowRange(layout.TALLY + low, layout.TALLY + high, rows.rows + 2, VALUE_BYTES_MAX, goes_on=False)
-    return [group_range(low, rows.low), rows._replace(high=high), their_tallies]

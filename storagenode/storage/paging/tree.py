@@ -1,7 +1,7 @@
 """Follows the B-tree of a file of LMDB 1.0 as far as it is in memory, and names the pages at which it must stop. Pure.
 
-`cluster/lmdb/pages.py` describes the pages. Besides a row's own, a verified read touches those of the row on each side
-of a range or of an absent key, and a delete that nearly empties a leaf touches a sibling.
+`cluster/lmdb/pages.py` describes the pages. Besides its own rows, a range touches the one after its end, and a delete
+that nearly empties a leaf touches a sibling.
 
 Nothing here is verified. Every loop is bounded, and a damaged page only ends the search or leads it astray.
 """
@@ -12,8 +12,16 @@ from itertools import islice
 from typing import Final, Protocol
 
 from trizone.cluster.lmdb.meta import DEPTH_MAX, FileState, Tree
-from trizone.cluster.lmdb.pages import child_at, first_above, gap_bytes, key_at, node_count, overflow_pages, value_at
-from trizone.storagenode.storage.integrity import tallies
+from trizone.cluster.lmdb.pages import (
+    child_at,
+    first_above,
+    first_from,
+    gap_bytes,
+    key_at,
+    node_count,
+    overflow_pages,
+    value_at,
+)
 from trizone.storagenode.storage.paging.lookups import (
     EXTENT_PAGES_MAX,
     BranchRun,
@@ -184,9 +192,6 @@ class TreeSearch:
                 if path and _is_sparse_without(leaf, deleted):
                     parent, index = path[-1]
                     self._page(child_at(parent, index - 1 if index else 1))
-        elif access is RowAccess.READ:
-            self._neighbour(path, leaf, above - 1)
-            self._neighbour(path, leaf, above)
         return None
 
     def _neighbour(self, path: _Path, leaf: bytes, index: int) -> None:
@@ -229,13 +234,12 @@ class TreeSearch:
             else:
                 indexes = range(node_count(leaf))[::step]
                 if not passed:
-                    first = _first_from(leaf, start) - wanted.reverse
-                    self._neighbour(path, leaf, first - step)
+                    first = first_from(leaf, start) - wanted.reverse
                     indexes = range(first, indexes.stop, step)
                 if self._reaches_end(leaf, indexes, budget):
                     return None
             if budget.is_used_up:
-                return budget.rest_of_group()
+                return None
             if (following := next(leaves, None)) is None:
                 return None
             number, branch, divider = following
@@ -261,8 +265,7 @@ class TreeSearch:
 
     def _reaches_end(self, leaf: bytes, indexes: range, budget: _RangeBudget) -> bool:
         """Check these rows of a leaf as far as the budget goes. Return whether one lies beyond the range."""
-        last_key = key_at(leaf, indexes[-1]) if indexes else b""
-        ends_here = bool(indexes) and budget.is_beyond(last_key)
+        ends_here = bool(indexes) and budget.is_beyond(key_at(leaf, indexes[-1]))
         rows = size = 0
         for index in indexes[: max(0, budget.rows)]:
             value_bytes, first = value_at(leaf, index)  # `_value`, inlined for speed
@@ -274,7 +277,7 @@ class TreeSearch:
                 return True
             if size >= budget.size:
                 break
-        budget.pass_leaf(rows, size, last_key if rows in (0, len(indexes)) else key_at(leaf, indexes[rows - 1]))
+        budget.pass_leaf(rows, size)
         return ends_here and budget.has_missed
 
 
@@ -285,7 +288,6 @@ class _RangeBudget:
         self.rows, self.size = wanted.rows, wanted.size
         self.has_missed = False
         self._wanted = wanted
-        self._last_key = b""
         self._leaves = self._leaves_min = 0
         leaves = max(1, tree.leaves)
         self._leaf_rows = max(1, tree.entries // leaves)
@@ -298,10 +300,9 @@ class _RangeBudget:
     def is_beyond(self, key: bytes) -> bool:
         return key < self._wanted.low if self._wanted.reverse else key >= self._wanted.high
 
-    def pass_leaf(self, rows: int, size: int, last_key: bytes) -> None:
+    def pass_leaf(self, rows: int, size: int) -> None:
         if rows and self._leaves:  # a whole leaf nearby is a better estimate than the store's average
             self._leaf_rows, self._leaf_bytes = rows, size
-        self._last_key = last_key or self._last_key
         self._take(rows, size)
 
     def pass_missing_leaf(self) -> None:
@@ -318,22 +319,6 @@ class _RangeBudget:
     def rest_from(self, key: bytes) -> RowRange:
         rest = self._wanted._replace(rows=self.rows, size=self.size)
         return rest._replace(high=key) if rest.reverse else rest._replace(low=key)
-
-    def rest_of_group(self) -> RowRange | None:
-        """Return the rows that a read counts besides its last one, to compare them with their tally."""
-        if not (self._last_key and tallies.is_tallied(self._last_key)):
-            return None
-        return group_range(self._last_key + b"\0", tallies.group_of(self._last_key)[1])
-
-
-def group_range(low: bytes, high: bytes) -> RowRange:
-    """Return the lookup for a part of a tallied group, all of whose rows are read."""
-    return RowRange(low, high, VALUE_BYTES_MAX, VALUE_BYTES_MAX, goes_on=False)
-
-
-def _first_from(leaf: bytes, key: bytes) -> int:
-    above = first_above(leaf, 0, key)
-    return above - 1 if above and key_at(leaf, above - 1) == key else above
 
 
 def _is_sparse_without(leaf: bytes, row_bytes: int) -> bool:

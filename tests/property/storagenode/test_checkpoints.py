@@ -18,7 +18,6 @@ from tests.support.stored_rows import stored_rows
 from trizone.storagenode.storage import layout, lmdb_environment
 from trizone.storagenode.storage.checkpoints import record
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
-from trizone.storagenode.storage.integrity.verified_reads import rows_from
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.store import Applied, StoreFull, WriteBatch
 
@@ -36,7 +35,7 @@ def item(random):
 
 
 def raw_items(store):
-    with closing(store._environment.scan(lambda reading: rows_from(reading, layout.ITEM))) as rows:
+    with closing(store._environment.scan(lambda reading: reading.rows_between(layout.ITEM, b"\xff"))) as rows:
         return {key[1:]: value for key, value in rows if key.startswith(layout.ITEM)}
 
 

@@ -112,7 +112,7 @@ def test_a_plan_keeps_its_bound_and_divides_the_leaves_evenly(monkeypatch):
     pages, planned = random.sample(range(state.rows.leaves), state.rows.leaves), 0
     tracemalloc.start()
     try:
-        plan = file_walk._Pass(b"", 4096)
+        plan = file_walk._Pass(b"", SimpleNamespace(page_bytes=4096))
         while not plan.is_planned:
             plan.add_leaf(pages[planned], planned.to_bytes(40, "big"), state)
             planned += 1
@@ -187,15 +187,6 @@ def test_a_leaf_that_ends_with_a_copy_of_its_neighbours_row_is_found(tmp_path):
     struct.pack_into("=HH", data, leaf + 20, lower + 2, upper - size)
     put_back(tmp_path / "data.mdb", data)
     with closing(LmdbStore(str(tmp_path), 1, 1)) as store, pytest.raises(StoreBroken, match="out of order"):
-        verified(store)
-
-
-def test_a_tally_that_counts_another_groups_row_is_found(store):
-    def move(writing):
-        writing.put(layout.change_key(2), writing.pop(layout.change_key(50)))
-
-    store._environment.write(move, list)
-    with pytest.raises(StoreBroken, match="missing from a group"):
         verified(store)
 
 

@@ -5,7 +5,6 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 import msgspec
-import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -103,9 +102,8 @@ def follow(store: LmdbStore, log: list[Entry], group: int) -> None:
         PartitionMachine(store).apply(log[at : at + group])
 
 
-def test_the_checker_notices(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Rows missing, too many or stale, wrong sizes and wrong counts, without the help of the store's own checks."""
-    monkeypatch.setattr("trizone.storagenode.storage.lmdb_store.verify_row", lambda _key, _value: None)
+def test_the_checker_notices() -> None:
+    """Rows missing, too many or stale, wrong sizes and wrong counts."""
     store = memory_store()
     leader = Leader(store, INDEXED)
     leader.put(item("p", 1, a={"S": "x"}, b={"N": "1"}))

@@ -4,7 +4,6 @@ from random import Random
 
 import pytest
 
-from tests.support.opaque_rows import opaque_rows  # noqa: F401
 from trizone.storagenode.state import stale_reads
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.lmdb_store import memory_store

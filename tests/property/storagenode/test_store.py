@@ -9,7 +9,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.support.opaque_rows import opaque_rows  # noqa: F401
 from tests.support.tiers import examples
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.lmdb_store import LmdbStore, memory_store

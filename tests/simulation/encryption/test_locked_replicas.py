@@ -1,6 +1,8 @@
 """Moves, splits, repairs and the disk's space, while replicas lack their keys."""
 
 import asyncio
+from pathlib import Path
+from random import Random
 from unittest.mock import patch
 
 import pytest
@@ -22,6 +24,7 @@ from tests.simulation.harness.cluster import CLUSTER_ID
 from tests.simulation.harness.replicas import checkpointed
 from tests.simulation.harness.snapshot_cluster import SMALL, run
 from tests.simulation.splits.steps import active, filled, finished, order
+from tests.support.damage.pages import Pages, damaged, put_back
 from tests.support.waiting import until
 from trizone.cluster.wire import admin_pb2
 from trizone.storagenode.control import replica_reports
@@ -232,10 +235,15 @@ def test_a_replica_that_loses_its_keys_notices_a_hidden_row(kind):
         await put(made, "item")
         await made.settle()
         name, hosted = next(each for each in secret_replicas(made).items() if not each[1].serving)
-        key = layout.TALLY + layout.meta_key(b"bi")  # of the lineage, which a locked replica reads
         if kind == layout.ITEM:
             ((key, _),) = hosted.store.rows(kind, layout.prefix_end(kind))
-        hosted.store._on_disk().write(lambda writing: writing.delete(key) or writing.put(key, b"?"), list)
+            hosted.store._on_disk().write(lambda writing: writing.delete(key), list)
+        else:  # the leaf of the named rows, which a locked replica reads
+            hosted.store.persist()
+            pages = Pages((path := Path(hosted.store.folder.path, "data.mdb")).read_bytes())
+            pages.aim_at(min(key for key in pages.rows if key.startswith(kind)))
+            made.node(name).store_disk.note_damage(path)
+            put_back(path, damaged(pages, pages, "leaf: last row dropped", Random(1)))
         take_keys(made, name, hosted)
         if kind == layout.ITEM:
             await checkpointed(hosted)

@@ -13,7 +13,6 @@ from tests.support.stored_rows import overwrite
 from trizone.dynamo import codec
 from trizone.storagenode.storage import deflated_rows, layout
 from trizone.storagenode.storage.checkpoints.schedule import Schedule
-from trizone.storagenode.storage.integrity.verified_reads import rows_from
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 
 OFTEN = Schedule(idle_s=0.6, age_max_s=2.0, budget_bytes_min=128 << 10)
@@ -96,5 +95,5 @@ def damage_row(store: LmdbStore, key: bytes, value: bytes | None) -> None:
 
 def first_item_keys(store: LmdbStore, count: int) -> list[bytes]:
     """Whole keys, read without the store's checks and its cipher."""
-    with closing(store._environment.scan(lambda reading: rows_from(reading, layout.ITEM))) as rows:
+    with closing(store._environment.scan(lambda reading: reading.rows_between(layout.ITEM, b"\xff"))) as rows:
         return [key for key, _ in islice(rows, count) if key.startswith(layout.ITEM)]

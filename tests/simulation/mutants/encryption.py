@@ -88,9 +88,7 @@ def sums_over_ciphertext():
 
 
 def _stored_sum(store):
-    rows = store._environment.scan(
-        lambda reading: lmdb_store.rows_between(reading, *layout.row_range(b"", b""), store._verify)
-    )
+    rows = store._environment.scan(lambda reading: reading.rows_between(*layout.row_range(b"", b"")))
     return sum(int.from_bytes(value[codec.HEADER_SIZE :][:8], "little") for _, value in rows)
 
 

@@ -7,20 +7,18 @@ from random import Random
 from tests.simulation.faults.splits import order_split
 from tests.simulation.harness.replicas import follower, leader, replica
 from tests.simulation.harness.snapshot_cluster import TABLE, run
-from tests.support.damage.pages import Pages, damaged, put_back
+from tests.support.damage.pages import PAGE_NUMBER_BYTES, ROW_COUNT, Pages, damaged, put_back
 from trizone.storagenode.replicas.young_stores import YOUNG_SECONDS
 from trizone.storagenode.storage import layout
 
-STALE_LEAF, DROPPED_ROW = UNTIL_SCRUB = "stale leaf", "dropped row"
+STALE_LEAF, DROPPED_ROW = "stale leaf", "dropped row"
 DAMAGES = (
     *(f"{field}: flipped" for field in ("leaf key", "leaf key kind", "leaf value", "branch key")),
-    *("file: older", "file: missing", *UNTIL_SCRUB),
+    *("file: older", "file: missing", STALE_LEAF, DROPPED_ROW),
 )
 """Those that cannot crash LMDB, and with it the simulation. The others are tried on real processes."""
 KEYS = [f"key-{number}" for number in range(60)]
 SCRUB_SECONDS = 20.0
-PAGE_NUMBER_BYTES, ROW_COUNT = 8, 20
-"""In a page's header. The count is that of the bytes of the rows' offsets."""
 
 
 class Counters:
@@ -106,8 +104,6 @@ def run_case(seed, damage=None):
         put_back(path, damaged_at(newest, Pages(path.read_bytes()), older, damage, random))
         if victim.down:
             victim.start()
-        if damage in UNTIL_SCRUB:
-            await asyncio.sleep(2 * SCRUB_SECONDS)
         if splits:
             cluster.start_work(order_split(cluster, "job", hosted.table_id, hosted.partition_id, b""))
         steps = [partial(step, key) for key in KEYS for step in (counters.add, counters.get)]

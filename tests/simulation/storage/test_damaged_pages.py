@@ -1,9 +1,4 @@
-"""A damaged page on one node gives no wrong answer, and reaches no other replica.
-
-After a stale leaf or a dropped row that holds only from the next scrub on, so clients wait for it.
-"""
-
-import asyncio
+"""A damaged page on one node gives no wrong answer, and reaches no other replica."""
 
 import pytest
 
@@ -12,8 +7,7 @@ from tests.support.mutants.patches import replaced
 from tests.support.mutants.registry import Mutants
 from tests.support.mutants.suites import MutantTests
 from tests.support.tiers import tiered
-from trizone.storagenode.storage import lmdb_environment
-from trizone.storagenode.upkeep.scrub import Scrub
+from trizone.storagenode.storage.integrity.page_table import PageTable
 
 pytestmark = pytest.mark.extended
 
@@ -26,19 +20,10 @@ def test_no_counter_is_wrong(seed):
     run_case(seed)
 
 
-async def never(*_):
-    await asyncio.Event().wait()
-
-
 MUTANTS = Mutants(run_case, seeds=range(30), controlled=True)
-MUTANTS.add(
-    "a missing key is believed",
-    "leaf key: flipped",
-    "is missing|has a wrong count",
-    replaced(lmdb_environment, "require_absent", lambda *_: None),
-)
-MUTANTS.add("no scrub finds a stale leaf", STALE_LEAF, "is missing|has a wrong count", replaced(Scrub, "run", never))
-MUTANTS.add("no scrub finds a dropped row", DROPPED_ROW, "is missing|has a wrong count", replaced(Scrub, "run", never))
+for damage in ("leaf key: flipped", STALE_LEAF, DROPPED_ROW):
+    believing = replaced(PageTable, "require", lambda _self, _number, page: page)
+    MUTANTS.add(f"a page is believed: {damage}", damage, "is missing|has a wrong count", believing)
 
 
 class TestMutants(MutantTests):

@@ -31,6 +31,7 @@ def move_in(store: LmdbStore, stores: LmdbStores, partition: int, replica: int) 
     filled._environment.write(lambda writing: writing.cursor().putmulti(rows), list)
     filled.close()
     opened = stores.open(partition, replica)
+    opened.prove()
     store._owner, store._disk, store._large = opened._owner, opened._disk, opened._large
     store.take_over(opened)
     closed_with_scratch(store)

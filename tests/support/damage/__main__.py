@@ -11,7 +11,7 @@ from random import Random
 from tests.support.damage import logs, pages, transfers
 from tests.support.damage.stores import StoreTrials
 
-COLUMNS = ("harmless", "repaired", "repaired after a crash", "waiting", "wrong until scrub", "wrong")
+COLUMNS = ("harmless", "repaired", "repaired after a crash", "waiting", "wrong")
 KINDS = (StoreTrials, pages.DAMAGES), (logs.LogTrials, logs.DAMAGES), (transfers.TransferTrials, transfers.DAMAGES)
 DEFLATED = ((partial(StoreTrials, deflates=True), pages.DAMAGES),)
 

@@ -7,6 +7,8 @@ HEADER = 24
 BRANCH, BIG_VALUE = 1, 1
 FREE_ROOT, MAIN_ROOT, TRANSACTION = 88, 136, 152
 """Offsets in a meta page."""
+PAGE_NUMBER_BYTES, ROW_COUNT = 8, 20
+"""In a page's header. The count is that of the bytes of the rows' offsets."""
 LOCKED_TRANSACTION = 8
 """An offset in a lock file."""
 WRONG_TRANSACTIONS = [
@@ -26,13 +28,9 @@ DAMAGES = [
     *(f"{field}: flipped" for field in FIELDS),
     *(f"{page}: {how}" for page in ("leaf", "branch", "overflow", "free list", "meta") for how in ("zeroed", "older")),
     *(f"{page}: {how}" for page in ("leaf", "branch") for how in ("misdirected", "sector zeroed")),
+    *(f"{page}: {how}" for page in ("leaf", "branch") for how in ("last row dropped", "reverted")),
     *("file: truncated", "file: older", "file: missing"),
 ]
-WRONG_UNTIL_SCRUB = {
-    *(f"{page} {field}: flipped" for page in ("leaf", "branch") for field in ("row count", "row offset")),
-    *("leaf: older", "branch: older", "branch child: flipped", "branch: misdirected"),
-}
-"""These can drop whole items, or put an earlier version of a page in its place."""
 
 
 class Pages:
@@ -107,6 +105,11 @@ def damaged(now: Pages, older: Pages, damage, random):
     page = random.choice(now.pages[target])
     if how == "sector zeroed":
         offset, content = page + random.randrange(0, size, 512), bytes(512)
+    elif how == "last row dropped":
+        offset, content = page + ROW_COUNT, struct.pack("<H", struct.unpack_from("<H", data, page + ROW_COUNT)[0] - 2)
+    elif how == "reverted":  # to an earlier version of the same keys, under its present number
+        source = older.pages[target][now.pages[target].index(page) * len(older.pages[target]) // len(now.pages[target])]
+        offset, content = page + PAGE_NUMBER_BYTES, older.data[source + PAGE_NUMBER_BYTES : source + size]
     elif how == "misdirected":
         source = random.choice(now.pages["leaf"] + now.pages["branch"])
         offset, content = page, now.data[source : source + size]

@@ -13,19 +13,23 @@ from random import Random
 from tests.support.damage.pages import Pages, damaged, put_back
 from tests.support.stored_rows import deflated_keys
 from tests.support.walks import verified
+from trizone.cluster.lmdb.meta import PageFault
 from trizone.cluster.lmdb.structure import structural_damage
+from trizone.cluster.runtime.local_disk import UnsyncedDisk
 from trizone.cluster.system.page_cache import SEES_PAGE_CACHE
 from trizone.dynamo import codec
 from trizone.dynamo.change import encode_change
 from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.checkpoints.record import roll_back
+from trizone.storagenode.storage.integrity.checked_file import matches_saved_table
 from trizone.storagenode.storage.large_stores import LargeStores
 from trizone.storagenode.storage.lmdb_store import LmdbStore, memory_store
 from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.storage.row_sums import verify_row
 from trizone.storagenode.storage.store import Applied, WriteBatch
 
-OUTCOMES = ("harmless", "repaired", "wrong until scrub", "wrong")
+OUTCOMES = ("harmless", "repaired", "wrong")
 WRITES, OLDER = 24, 16
 KEYS = sorted(Random(number).randbytes(16) + b"k" * 150 for number in range(240))
 """Long keys give a small tree three levels."""
@@ -108,69 +112,91 @@ class StoreTrials:
         self._large = LargeStores(0, lambda: deflates)
         self._folder, self._file = folder / "store", folder / "store" / "data.mdb"
         self._folder.mkdir()
-        store, model = LmdbStore(str(self._folder), 1, 1, large=self._large), memory_store()
+        store, model = self._open(), memory_store()
         for position in range(1, WRITES + 1):
             store.write(self._batch_at(position))
             model.write(self._batch_at(position))
+            if not position % 2:  # which lets LMDB reuse pages
+                store.checkpoints.begin(store.applied())()
             if position == OLDER:
                 self._older = Pages(self._file.read_bytes())
         assert len(deflated_keys(store)) > 200 if deflates else not deflated_keys(store)
         store.close()
-        self._now, self._answers = Pages(self._file.read_bytes()), [read(model) for read in READS]
+        self._files = {path: path.read_bytes() for path in self._folder.iterdir()}
+        self._now, self._answers = Pages(self._file.read_bytes()), {WRITES: [read(model) for read in READS]}
+        model.write(self._batch_at(WRITES + 1))
+        self._answers[WRITES + 1] = [read(model) for read in READS]
+
+    def _open(self):
+        return LmdbStore(str(self._folder), 1, 1, large=self._large, disk=UnsyncedDisk())
 
     def outcome(self, damage, random):
         shutil.rmtree(self._folder)
         self._folder.mkdir()
-        self._file.write_bytes(self._now.data)
+        for path, content in self._files.items():
+            path.write_bytes(content)
         content, while_open = damaged(self._now, self._older, damage, random), random.random() < 0.5
+        writes_first = random.random() < 0.5
         if not (child := os.fork()):
-            self._run_child(content, while_open)
+            self._run_child(partial(self._judge, content, while_open, writes_first))
         code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
         assert -signal.SIGALRM != code < len(OUTCOMES), f"{damage}: the store hangs, or raises an unexpected error"
         if code >= 0:
             return OUTCOMES[code]
-        if not structural_damage(str(self._folder)):
-            return "wrong"  # the node would crash again
-        return "wrong until scrub" if (self._folder / "wrong").exists() else "repaired after a crash"
+        is_wrong = (self._folder / "wrong").exists() or not self._fails_its_check()  # the node would crash again
+        return "wrong" if is_wrong else "repaired after a crash"
 
-    def _run_child(self, content, while_open):
+    def _fails_its_check(self):
+        """Return whether the start after a crash would notice the damage."""
+        roll_back(UnsyncedDisk(), str(self._folder))
+        try:
+            return not matches_saved_table(UnsyncedDisk(), str(self._folder)) and structural_damage(str(self._folder))
+        except PageFault:
+            return True
+
+    def _run_child(self, judge):
         errors = os.fdopen(os.dup(2), "w")
         os.dup2(os.open(os.devnull, os.O_WRONLY), 2)  # for LMDB's assertions
         resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
         signal.alarm(60)
         try:
-            os._exit(OUTCOMES.index(self._judge(content, while_open)))
+            os._exit(OUTCOMES.index(judge()))
         except BaseException:
             traceback.print_exc(file=errors)
             errors.flush()
             os._exit(len(OUTCOMES))
 
-    def _judge(self, content, while_open):
+    def _judge(self, content, while_open, writes_first):
         """Each read is judged as if it were the first: in a node, the first error would end all reads."""
         if not while_open:
             put_back(self._file, content)
         try:
-            store = LmdbStore(str(self._folder), 1, 1, large=self._large)
+            store = self._open()
+            if not store.is_proved:
+                verified(store)
+                store.prove()
             is_noticed = store.applied().position < 5 * WRITES
             for position in range(store.applied().position // 5 + 1, WRITES + 1):  # as the log would
                 store.write(self._batch_at(position))
+            if while_open:
+                store._environment._end_reading()
+                put_back(self._file, content)
+            search_for_pages(store)
+            if writes_first:  # which copies pages, and gives the copies checksums
+                store.write(self._batch_at(WRITES + 1))
         except DAMAGE:
             return "repaired"
-        if while_open:
-            store._environment._end_reading()
-            put_back(self._file, content)
-        search_for_pages(store)
-        for read, answer in zip(READS, self._answers, strict=True):
+        for read, answer in zip(READS, self._answers[WRITES + writes_first], strict=True):
             try:
                 if read(store) != answer:
                     (self._folder / "wrong").touch()
+                    return "wrong"
             except DAMAGE:
                 is_noticed = True
-        is_wrong = (self._folder / "wrong").exists()
         try:
-            for position in (WRITES + 1, WRITES + 2):
+            for position in (WRITES + 2, WRITES + 3):
                 verified(store)
                 store.write(self._batch_at(position))
         except DAMAGE:
-            return "wrong until scrub" if is_wrong else "repaired"
-        return "wrong" if is_wrong else "repaired" if is_noticed else "harmless"
+            return "repaired"
+        return "repaired" if is_noticed else "harmless"

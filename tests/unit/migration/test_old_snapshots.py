@@ -9,7 +9,6 @@ from random import Random
 import msgspec
 import pytest
 
-from tests.support.opaque_rows import opaque_rows  # noqa: F401
 from tests.support.stored_rows import stored_rows
 from tests.unit.storagenode.storage.copies import copy_of, restored, rows
 from tests.unit.storagenode.storage.stores import make_stores

@@ -8,7 +8,6 @@ from unittest.mock import patch
 import pytest
 
 from tests.support.old_snapshots import as_former_record, keep_snapshot, store_snapshot
-from tests.support.opaque_rows import opaque_rows  # noqa: F401
 from tests.support.power_cuts import PowerCutDisk
 from tests.support.simulated.disk import SimulatedDisk
 from trizone.migration.old_stores import convert_stores

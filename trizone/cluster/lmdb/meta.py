@@ -23,6 +23,7 @@ _META: Final = struct.Struct(PAGE_START + "4xII16x" + "IHHQQQQQ" * 2 + "QQ")
 
 Each tree begins with a spare field, of which the first holds the size of a page.
 """
+META_BYTES: Final = _META.size
 _NUMBER: Final = struct.Struct("=Q")
 _META_KIND, _MAGIC, _VERSION = 8, 0xBEEFC0DE, 3
 _ORDER_FLAGS, _INTEGER_KEYS = 0x7E, 8

@@ -9,6 +9,7 @@ for searches, and check nothing: on a damaged page they return nonsense, or rais
 
 import struct
 from bisect import bisect
+from itertools import pairwise
 from typing import Final, NamedTuple
 
 from trizone.cluster.lmdb.meta import HEADER_BYTES, META_PAGES, PAGE_START, FileState, PageFault, Read
@@ -118,9 +119,14 @@ def small_value(read: Read, key: bytes, state: FileState) -> bytes | None:
 def row_space(key_bytes: int, value_bytes: int, page_bytes: int) -> tuple[int, int]:
     """Return the bytes that LMDB gives a row in its leaf, and the number of its overflow pages."""
     before_value = NODE_BYTES + key_bytes + key_bytes % 2
-    if before_value + value_bytes > ((page_bytes - HEADER_BYTES) // 2 & -2) - _OFFSET_BYTES:
+    if key_bytes + key_bytes % 2 + value_bytes > inline_bytes_max(page_bytes) + 1:
         return _OFFSET_BYTES + before_value + REFERENCE_BYTES, overflow_pages(value_bytes, page_bytes)
     return _OFFSET_BYTES + before_value + value_bytes + value_bytes % 2, 0
+
+
+def inline_bytes_max(page_bytes: int) -> int:
+    """Return the size of key and value up to which a row always lies in its leaf. Keys are padded to an even size."""
+    return ((page_bytes - HEADER_BYTES) // 2 & -2) - _OFFSET_BYTES - NODE_BYTES - 1
 
 
 def overflow_pages(value_bytes: int, page_bytes: int) -> int:
@@ -137,6 +143,11 @@ def gap_bytes(page: bytes) -> int:
     """Return the free space of a branch or leaf."""
     _, _, _, lower, upper = header(page)
     return int(upper - lower)
+
+
+def key_offset(page: bytes, index: int) -> int:
+    """Return the place of one node's key in its page."""
+    return int(_KEY_AT + _word(page, HEADER_BYTES + 2 * index)[0])
 
 
 def key_at(page: bytes, index: int) -> bytes:
@@ -158,6 +169,26 @@ def value_at(leaf: bytes, index: int) -> tuple[int, int]:
     return size, _reference(leaf, at + NODE_BYTES + key_bytes + key_bytes % 2)[0] if flags & _IN_OVERFLOW else 0
 
 
+def raw_nodes(page: bytes) -> list[bytes]:
+    """Return the nodes of a branch or leaf as they lie in it, in no order. That is far faster than parsing them."""
+    body = page[HEADER_BYTES:]
+    offsets = sorted(memoryview(body).cast("H")[: node_count(page)])
+    return [body[start:end] for start, end in pairwise([*offsets, len(body)])]
+
+
+def child_of(node: bytes) -> int:
+    """Return the page number in a branch's raw node."""
+    low, high, _ = _node(node)
+    return int(high << 32 | low)
+
+
+def row_of(node: bytes) -> tuple[bytes, bytes, int, int]:
+    """Return the key in a leaf's raw node, and its value and two zeros, or else the value's overflow run."""
+    size, flags, key_bytes = _node(node)
+    key, at = node[NODE_BYTES : NODE_BYTES + key_bytes], NODE_BYTES + key_bytes + key_bytes % 2
+    return (key, b"", *_reference(node, at)) if flags & _IN_OVERFLOW else (key, node[at : at + size], 0, 0)
+
+
 def first_above(page: bytes, low: int, key: bytes) -> int:
     """Return the index of the first node from `low` on whose key is greater. It inlines `key_at` for speed."""
     words = memoryview(page).cast("H")
@@ -171,3 +202,9 @@ def first_above(page: bytes, low: int, key: bytes) -> int:
         else:
             high = middle
     return low
+
+
+def first_from(leaf: bytes, key: bytes) -> int:
+    """Return the index of the first row whose key is not below this one."""
+    above = first_above(leaf, 0, key)
+    return above - 1 if above and key_at(leaf, above - 1) == key else above

@@ -378,9 +378,8 @@ def test_replicas_take_the_same_rows_whatever_they_apply_together(leader: Leader
     follower = Leader(memory_store())
     follower.log, follower.position = leader.log, leader.position
     follower.apply(together=False)
-    of_ids = {layout.TALLY + layout.OPERATION_IDS: b""}  # each store write has one row of operation ids
     for prefix in (layout.ITEM, layout.PENDING, layout.TOKEN, layout.TOKEN_AGE, layout.META):
-        assert rows(follower, prefix) | of_ids == rows(leader, prefix) | of_ids
+        assert rows(follower, prefix) == rows(leader, prefix)
     (mark,) = rows(leader, layout.PENDING).values()
     assert decode_mark(mark).attempt == identity("y")
 

@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 
 from tests.support.old_snapshots import unpack
-from tests.support.opaque_rows import opaque_rows  # noqa: F401
 from tests.unit.storagenode.storage.copies import copy_of, fill, restored, rows
 from tests.unit.storagenode.storage.stores import make_stores
 from trizone.cluster.runtime.imports import without_garbage_collection

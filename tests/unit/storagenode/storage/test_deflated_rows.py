@@ -295,7 +295,6 @@ def test_a_row_that_does_not_inflate_is_found_by_every_read(node):
     overwrite(store, key, stored_rows(store)[key][:32] + b"\xff" * 20)
     for read in (
         lambda: codec.verify(b"b", store.get(b"b")),
-        lambda: store.get(b"c"),  # as the neighbour of a missing item
         lambda: [codec.verify(*row) for row in store.scan(b"", b"")],
         lambda: store.read_page(*layout.row_range(b"", b""), 10, 1 << 20, reverse=False),
     ):
@@ -325,15 +324,6 @@ def test_the_scrub_finds_an_item_that_was_deflated_wrongly(node):
     store.write(batch())
     overwrite(store, key, deflate(key, item(b"b")[:-1] + b"!"))
     assert damaged_rows(store) == 1
-
-
-def test_a_neighbour_with_a_damaged_key_is_found_without_inflating_it(node):
-    store = node.open()
-    store.write(batch())
-    overwrite(store, layout.ITEM + b"c", stored_rows(store)[layout.ITEM + b"b"])
-    overwrite(store, layout.ITEM + b"b", None)
-    with pytest.raises(DAMAGE):
-        store.get(b"b")
 
 
 @pytest.mark.extended

@@ -57,7 +57,7 @@ def store(request, tmp_path):
 
 
 def stored(store, key):
-    return store._environment.get(key, store._verify)
+    return store._environment.get(key)
 
 
 @pytest.mark.parametrize("encrypts", [True, False])

@@ -11,7 +11,6 @@ from pathlib import Path
 import lmdb
 import pytest
 
-from tests.support.opaque_rows import opaque_rows  # noqa: F401
 from trizone.storagenode.storage.lmdb_environment import translated
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.store import Applied, ReadInterrupted, StoreBroken, StoreFull, WriteBatch

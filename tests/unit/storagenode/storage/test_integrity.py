@@ -1,4 +1,4 @@
-"""Each check that proves absence notices a kind of damage that the others miss."""
+"""Damage to a store's files gives no wrong answer, and costs no other store."""
 
 import errno
 import struct
@@ -14,8 +14,9 @@ from tests.support.damage.stores import KEYS, READS, WRITES, batch_at
 from tests.support.walks import verified
 from trizone.cluster.runtime.local_disk import UnsyncedDisk
 from trizone.storagenode.core.store_errors import DAMAGE, StoreBroken, StoreFull
-from trizone.storagenode.storage import layout, lmdb_environment, lmdb_store, lmdb_walks
-from trizone.storagenode.storage.integrity import tallies, verified_reads
+from trizone.storagenode.storage import layout, lmdb_store, lmdb_walks
+from trizone.storagenode.storage.integrity.checked_file import CheckedFile
+from trizone.storagenode.storage.integrity.page_table import PageTable
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.row_sums import RowWalk
@@ -78,29 +79,22 @@ def gives_a_wrong_answer(store, answers):
 
 
 @pytest.mark.parametrize(
-    ("how", "owner", "check"),
-    [
-        (flip_an_items_key, lmdb_environment, "require_absent"),
-        (raise_a_separator, lmdb_environment, "require_absent"),
-        (flip_a_marks_key, tallies, "_require"),
-        (drop_change_rows, tallies, "_require"),
-        (point_to_a_later_leaf, verified_reads, "_retrace"),
-        (lose_the_last_commit, lmdb_environment.Environment, "_require_newest"),
-    ],
+    "how", [flip_an_items_key, raise_a_separator, flip_a_marks_key, drop_change_rows, point_to_a_later_leaf]
 )
-def test_answers_are_wrong_only_without_the_check(store, tmp_path, monkeypatch, how, owner, check):
+def test_answers_are_wrong_only_without_the_page_table(store, tmp_path, monkeypatch, how):
     answers = [read(store) for read in READS]
     damage(tmp_path, how)
     assert not gives_a_wrong_answer(store, answers)
-    monkeypatch.setattr(owner, check, lambda *_, **__: None)
+    monkeypatch.setattr(PageTable, "require", lambda _self, _number, page: page)
     assert gives_a_wrong_answer(store, answers)
 
 
-def test_a_change_row_with_the_intact_value_of_another_is_noticed(store):
-    other = store.row(layout.change_key(55))
-    store._environment.write(lambda writing: writing.put(layout.change_key(50), other), list)
-    with pytest.raises(StoreBroken):
-        list(store.rows(layout.change_key(50), layout.change_key(51)))
+def test_an_older_meta_page_is_noticed(store, tmp_path, monkeypatch):
+    answers = [read(store) for read in READS]
+    damage(tmp_path, lose_the_last_commit)
+    assert not gives_a_wrong_answer(store, answers)
+    monkeypatch.setattr(CheckedFile, "require_newest", lambda *_: None)
+    assert gives_a_wrong_answer(store, answers)
 
 
 @pytest.mark.parametrize(("quota", "error"), [(None, StoreBroken), (OSError(errno.EDQUOT, "quota"), StoreFull)])
@@ -111,27 +105,20 @@ def test_a_short_write_is_damage_only_if_the_file_can_grow(store, monkeypatch, q
         store._environment.write(Mock(side_effect=lmdb.Error("MDB_SHORT_WRITE")), list)
 
 
-def test_a_walk_finds_a_damaged_branch_only_by_its_lookups(store, tmp_path, monkeypatch):
+def test_without_a_page_table_a_walk_finds_a_damaged_branch_only_by_its_lookups(store, tmp_path, monkeypatch):
+    store.close()
     damage(tmp_path, raise_a_separator)
-    with pytest.raises(StoreBroken, match="hides rows"):
-        verified(store)
-    monkeypatch.setattr(lmdb_store, "new_walk", lambda _: RowWalk())
-    monkeypatch.setattr(lmdb_walks, "reachable_rows", lambda reading, low, _: verified_reads.rows_from(reading, low))
-    assert verified(store).rows
+    with closing(LmdbStore(str(tmp_path), 1, 1)) as unproved:
+        with pytest.raises(StoreBroken):
+            verified(unproved)
+        monkeypatch.setattr(lmdb_store, "new_walk", lambda _: RowWalk())
+        with pytest.raises(StoreBroken, match="hides rows"):
+            verified(unproved)
+        monkeypatch.setattr(lmdb_walks, "_reachable_rows", lambda reading, *bounds: reading.rows_between(*bounds))
+        assert verified(unproved).rows
 
 
-def test_a_store_that_an_older_release_has_written_to_is_tallied_again(tmp_path, monkeypatch):
-    monkeypatch.setattr(tallies, "GROUPS_IN_MEMORY_MAX", 3)
-    with filled(LmdbStore(str(tmp_path), 1, 1)) as store, monkeypatch.context() as older:
-        older.setattr(tallies.TallyChanges, "write", lambda *_: None)
-        batch = batch_at(WRITES + 1)
-        batch.forget_changes_to = 60
-        store.write(batch)
-    with closing(LmdbStore(str(tmp_path), 1, 1)) as store:
-        assert verified(store).rows
-
-
-@pytest.mark.parametrize("key", [layout.FORMAT_KEY, layout.APPLIED_KEY, layout.SUM_KEY])
+@pytest.mark.parametrize("key", [layout.FORMAT_KEY, layout.APPLIED_KEY])
 def test_a_store_without_one_of_its_own_rows_does_not_open(store, tmp_path, key):
     store.close()
     with lmdb.open(str(tmp_path), lib_version=1) as environment, environment.begin(write=True) as writing:

@@ -132,7 +132,7 @@ def test_a_range_reads_little_more_than_its_rows(cold, reverse, width, limit):
         assert len(cold.check(forecast, work, rows + 12)[1]) == rows
 
 
-def test_changes_come_with_their_groups_and_tallies(cold):
+def test_the_pages_of_changes_are_fetched(cold):
     for after in (7, 201, 399):
         found = cold.check(partial(expect_changes, after), partial(read_changes, cold.store, after), 150)
         assert found.rows[0][0] == after + 1

@@ -151,7 +151,7 @@ OF_ANOTHER: bytes = layout.encode_sum(0, 99)
 @pytest.mark.parametrize(
     "age",
     [
-        lambda writing: writing.delete(layout.SUM_KEY) and writing.delete(layout.TALLIED_KEY),
+        lambda writing: writing.delete(layout.SUM_KEY),
         lambda writing: writing.put(layout.SUM_KEY, OF_ANOTHER),
     ],
 )

@@ -6,7 +6,6 @@ from random import Random
 
 import pytest
 
-from tests.support.opaque_rows import opaque_rows  # noqa: F401
 from tests.unit.storagenode.storage.stores import keys, make_stores, put
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.storagenode.storage import layout
