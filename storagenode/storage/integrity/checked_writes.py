@@ -5,20 +5,28 @@ to each key are checked before the write. After the commit, the free list names 
 merged. They are not reused yet, and the remaining ones among them are checked then.
 """
 
-from bisect import bisect_left
 from collections.abc import Collection, Sequence
 from itertools import filterfalse, islice
-from typing import Final
+from typing import Final, NamedTuple
 
 from trizone.cluster.lmdb.commits import pages_of_commit
 from trizone.cluster.lmdb.meta import FileState, Read
-from trizone.cluster.lmdb.pages import OVERFLOW, child_at, first_above, header, key_at, node_count
+from trizone.cluster.lmdb.pages import OVERFLOW, child_at, divide_keys, header, node_count
 from trizone.storagenode.storage.integrity.page_table import PageTable
 
 BRANCH_CHILDREN_MIN: Final = 2
 """LMDB rebalances a branch that has fewer."""
 MOVED_CHILDREN_MAX: Final = 3
 """A rebalanced branch takes its new keys from the lowest leaves of so many children that the write does not change."""
+
+
+class _Share(NamedTuple):
+    """The part of a write's keys that belongs below one page."""
+
+    keys: Sequence[bytes]
+    start: int
+    end: int
+    deleted: frozenset[bytes]
 
 
 class WriteCheck:
@@ -31,22 +39,24 @@ class WriteCheck:
 
     def require_keys(self, keys: Sequence[bytes], deleted: Collection[bytes] = ()) -> None:
         """Check the pages that a write of these ascending keys will change. Some of the keys are `deleted`."""
-        if keys and (rows := self._state.rows).depth:
-            self._require_below(rows.root, rows.depth - 1, keys, frozenset(deleted))
+        rows = self._state.rows
+        if keys and rows.depth == 1:
+            self._page(rows.root)
+        elif keys and rows.depth:
+            self._require_below(rows.root, rows.depth - 1, _Share(keys, 0, len(keys), frozenset(deleted)))
 
-    def _require_below(self, number: int, height: int, keys: Sequence[bytes], deleted: frozenset[bytes]) -> bool:
-        """Check the ways from a page to some keys. Return whether the page may shrink so far that it is rebalanced."""
-        page = self._page(number)
-        if not height:
-            return not deleted.isdisjoint(keys)
+    def _require_below(self, number: int, height: int, share: _Share) -> bool:
+        """Check the ways from a branch to some keys. Return whether it may shrink so far that it is rebalanced."""
+        page, keys, deleted = self._page(number), share.keys, share.deleted
         count, shrinking = node_count(page), []
-        index = start = 0
-        while start < len(keys):
-            index = first_above(page, index + 1, keys[start]) - 1
-            end = bisect_left(keys, key_at(page, index + 1), start + 1) if index + 1 < count else len(keys)
-            if self._require_below(child_at(page, index), height - 1, keys[start:end], deleted):
+        for index, child, start, end in divide_keys(page, keys, share.start, share.end):
+            if height > 1:
+                if self._require_below(child, height - 1, _Share(keys, start, end, deleted)):
+                    shrinking.append(index)
+                continue
+            self._page(child)
+            if deleted and not deleted.isdisjoint(keys[start:end]):
                 shrinking.append(index)
-            start = end
         for index in shrinking:
             around = [child_at(page, each) for each in range(max(index - 1, 0), min(index + 2, count))]
             self._siblings.update(around)

@@ -6,10 +6,14 @@ records, and adds one under its own id for the pages that it has freed. Only the
 
 import sys
 from collections.abc import Callable
-from typing import NamedTuple
+from functools import lru_cache
+from typing import Final, NamedTuple
 
 from trizone.cluster.lmdb.meta import HEADER_BYTES, NO_PAGE, FileState, PageFault, Read, Tree
-from trizone.cluster.lmdb.pages import child_of, raw_nodes, row_of
+from trizone.cluster.lmdb.pages import children_of, raw_nodes, row_of
+
+PARSED_PAGES: Final = 32
+"""The pages that one commit writes are those that the next one replaces, so the last few stay parsed."""
 
 type ReadPage = Callable[[int], bytes]
 
@@ -60,8 +64,18 @@ def _records(tree: Tree, page: ReadPage, is_changed: Callable[[int], bool]) -> s
     """Return the raw nodes of a free list's changed leaves."""
     level = [] if tree.root == NO_PAGE else [tree.root]
     for _ in range(tree.depth - 1):
-        level = [child_of(node) for number in filter(is_changed, level) for node in raw_nodes(page(number))]
-    return set[bytes]().union(*(raw_nodes(page(number)) for number in filter(is_changed, level)))
+        level = [child for number in filter(is_changed, level) for child in _children(page(number))]
+    return set[bytes]().union(*[_nodes(page(number)) for number in filter(is_changed, level)])
+
+
+@lru_cache(PARSED_PAGES)
+def _children(branch: bytes) -> list[int]:
+    return children_of(branch)
+
+
+@lru_cache(PARSED_PAGES)
+def _nodes(leaf: bytes) -> frozenset[bytes]:
+    return frozenset(raw_nodes(leaf))
 
 
 def _decode(node: bytes, page: ReadPage) -> tuple[int, list[int]]:

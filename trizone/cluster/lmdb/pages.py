@@ -8,8 +8,9 @@ for searches, and check nothing: on a damaged page they return nonsense, or rais
 """
 
 import struct
-from bisect import bisect
-from itertools import pairwise
+from bisect import bisect, bisect_left
+from collections.abc import Iterator, Sequence
+from itertools import pairwise, repeat
 from typing import Final, NamedTuple
 
 from trizone.cluster.lmdb.meta import HEADER_BYTES, META_PAGES, PAGE_START, FileState, PageFault, Read
@@ -176,10 +177,12 @@ def raw_nodes(page: bytes) -> list[bytes]:
     return [body[start:end] for start, end in pairwise([*offsets, len(body)])]
 
 
-def child_of(node: bytes) -> int:
-    """Return the page number in a branch's raw node."""
-    low, high, _ = _node(node)
-    return int(high << 32 | low)
+def children_of(branch: bytes) -> list[int]:
+    """Return the page numbers of all children."""
+    nodes = map(
+        _node, repeat(branch[HEADER_BYTES:]), struct.unpack_from(f"={node_count(branch)}H", branch, HEADER_BYTES)
+    )
+    return [high << 32 | low for low, high, _ in nodes]
 
 
 def row_of(node: bytes) -> tuple[bytes, bytes, int, int]:
@@ -202,6 +205,30 @@ def first_above(page: bytes, low: int, key: bytes) -> int:
         else:
             high = middle
     return low
+
+
+def divide_keys(branch: bytes, keys: Sequence[bytes], start: int, end: int) -> Iterator[tuple[int, int, int, int]]:
+    """Divide the ascending `keys[start:end]` among a branch's children, in one binary search for all of them.
+
+    For each child that gets some, yield its index, its page number, and the start and end of its share.
+    """
+    words = memoryview(branch).cast("H")
+    offsets = words[HEADER_BYTES // 2 :]
+    later = [(0, words[_GAP_AT // 2] // 2, start, end)]
+    while later:
+        low, high, start, end = later.pop()
+        while high - low > 1:
+            middle = (low + high) // 2
+            at = offsets[middle] + _KEY_AT
+            cut = bisect_left(keys, branch[at : at + words[at // 2 - 1]], start, end)
+            if cut == start:
+                low = middle
+                continue
+            if cut < end:
+                later.append((middle, high, cut, end))
+            high, end = middle, cut
+        child, upper_part, _ = _node(branch, HEADER_BYTES + offsets[low])
+        yield low, upper_part << 32 | child, start, end
 
 
 def first_from(leaf: bytes, key: bytes) -> int:
