@@ -3,11 +3,11 @@
     head | CRC-32 u32 of the whole key, the head and the stream | the rest of the plain value, as a raw DEFLATE stream
 
 The *head* stays readable. It is an item's header, which is all that the row sum needs, or a change row's checksum and
-version, which its tally needs. Its version byte is 0x81 in place of 1, and marks the value as deflated.
+version. Its version byte is 0x81 in place of 1, and marks the value as deflated.
 
 The head's checksum is still that of the plain value, so it also proves the inflating right. The second one only lets a
-read verify its neighbours, and a job a whole store, without inflating them. Streams may differ between machines, so
-nothing may compare them.
+copy verify its rows, and a put learn an old item's size, without inflating them. Streams may differ between machines,
+so nothing may compare them.
 """
 
 from typing import Final

@@ -103,10 +103,7 @@ class LmdbStores:
         if not trusts_cache:
             uncache_store(self._disk, path)
         roll_back(self._disk, path)  # without a valid record, the newest state may still prove intact
-        try:
-            is_checked = not ignores_table and matches_saved_table(self._disk, path)
-        except PageFault as fault:
-            raise PagesAltered(str(fault)) from fault
+        is_checked = not ignores_table and self.matches_table(partition, replica)
         if not is_checked and (damage := self.structural_damage(partition, replica)):
             raise StoreBroken(damage)
         return self._open(partition, replica, ignores_table=ignores_table)
@@ -156,6 +153,13 @@ class LmdbStores:
                 return file.size()
         except OSError:
             return 0
+
+    def matches_table(self, partition: int, replica: int) -> bool:
+        """Compare a closed store's pages with its page table; False if it has none. Raises PagesAltered."""
+        try:
+            return matches_saved_table(self._disk, self._path(partition, replica))
+        except PageFault as fault:
+            raise PagesAltered(str(fault)) from fault
 
     def structural_damage(self, partition: int, replica: int) -> str:
         """The first fault in a closed store's pages, which could crash the process; or empty."""

@@ -49,7 +49,7 @@ class Machine:
         self.store = self.stores.begin(*IDS)
         self.store.persist()
         self.states, self.promised, self.unfinished = {0: {}}, None, []
-        self.rolled_back = 0
+        self.rolled_back, self.lacks_table = 0, False
 
     def write(self):
         random, position = self.random, self.store.applied().position
@@ -74,7 +74,7 @@ class Machine:
             taken = checkpoints.taken
             finish()
             if checkpoints.taken > taken:
-                self.promised = position
+                self.promised, self.lacks_table = position, False
 
     def take(self):
         self.unfinished.clear()
@@ -93,7 +93,7 @@ class Machine:
             generation = self.stores.stage(*IDS)
             stack.callback(generation.discard)
             generation.append_rows(sorted(stored_rows(self.store).items()))
-            generation.open()
+            generation.open().prove()
             generation.swap(self.store)
         self.take()
         self.stores.delete_unused()
@@ -113,6 +113,8 @@ class Machine:
         self.stores.adopt(lambda _: True)
         position, self.store = self.store.applied().position, self.stores.open(*IDS)
         assert self.store.applied().position >= position
+        self.lacks_table |= not self.store.is_proved  # unlike a node, it goes on beyond its checkpoint
+        self.store.prove()
 
     def cut_power(self):
         self.store.close()
@@ -128,6 +130,8 @@ class Machine:
             self.stores.discard(*IDS)
         self.store = self.stores.open(*IDS)
         assert self.store.applied().position >= (self.promised or 0)
+        assert self.store.is_proved or self.lacks_table, "a page table is lost"
+        self.store.prove()
         assert raw_items(self.store) == self.states[self.store.applied().position]
 
     def die_in(self, step, calls):

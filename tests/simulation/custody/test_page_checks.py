@@ -15,6 +15,7 @@ from tests.support.mutants.suites import CheapMutantTests
 from trizone.cluster.replica_problems import ReplicaProblem
 from trizone.storagenode import starting
 from trizone.storagenode.control.replica_reports import problem_of
+from trizone.storagenode.core.store_errors import StoreBroken
 from trizone.storagenode.replicas.health import Damage, Found
 from trizone.storagenode.storage import stop_files
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
@@ -40,7 +41,7 @@ class Checks:
     @contextmanager
     def watching(self):
         verify, walk, open_store = Reopening._verify, reopening.require_whole, LmdbStores.open
-        check = LmdbStores.structural_damage
+        check = LmdbStores.matches_table
 
         async def slow(own, hosted, reopened):
             if (hosted.partition_id, hosted.replica.replica) in self.large.values():
@@ -49,7 +50,9 @@ class Checks:
 
         def checking(stores, *ids):
             self.checked.append(ids)
-            return "page 7 is bad" if ids in self.damaged else check(stores, *ids)
+            if ids in self.damaged:
+                raise StoreBroken("page 7 is bad")
+            return check(stores, *ids)
 
         def opening(stores, *ids):
             self.opened.append(ids)
@@ -64,7 +67,7 @@ class Checks:
         with (
             patch.object(Reopening, "_verify", slow),
             patch.object(reopening, "require_whole", walking),
-            patch.multiple(LmdbStores, structural_damage=checking, open=opening),
+            patch.multiple(LmdbStores, matches_table=checking, open=opening),
         ):
             yield
 

@@ -91,16 +91,27 @@ def test_the_first_attempt_gets_the_right_answer_from_a_damaged_leader(name, tur
     run(turn + 1, story)
 
 
+def test_no_eventually_consistent_read_gets_an_error_or_a_lost_count():
+    async def story(world):
+        await world.start()
+        victim = leader(world)  # a router without a zone asks it first
+        await damage_the_count(world, victim, STALE_LEAF, in_checkpoint=True)
+        reads = (world.client.call_once("GetItem", {"TableName": TABLE, "Key": {"id": {"S": key}}}) for key in KEYS)
+        replies = await asyncio.gather(world.client.call_once("GetItem", ITEM), *reads)
+        assert [int(reply.body["Item"]["n"]["N"]) for reply in replies] == [2, 2] + [1] * (len(KEYS) - 1)
+        assert await until(lambda: numbers(world, victim)[3], 30), "no repair"
+
+    run(1, story)
+
+
 @pytest.mark.parametrize("damage", [STALE_LEAF, DROPPED_ROW])
-def test_a_damaged_follower_gives_no_eventually_consistent_read_an_error_or_a_lost_count(damage):
+def test_a_follower_does_not_apply_a_write_to_a_damaged_page(damage):
     async def story(world):
         await world.start()
         victim = follower(world)
         await damage_the_count(world, victim, damage, in_checkpoint=True)
-        for key in 5 * KEYS:
-            reply = await world.client.call_once("GetItem", {"TableName": TABLE, "Key": {"id": {"S": key}}})
-            assert (reply.error, reply.body["Item"]["n"]) == ("", {"N": "2" if key == KEYS[0] else "1"})
-        assert await until(lambda: numbers(world, victim)[3], 30), "no repair"
+        assert not (await world.client.call_once("UpdateItem", ITEM | ADD)).error
+        assert await until(lambda: numbers(world, victim)[3], 5), "no repair"
         await world.settle()
         world.check()
 

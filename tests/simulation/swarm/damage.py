@@ -17,7 +17,7 @@ PAGE_DAMAGES: Final = (
     *(f"{field}: flipped" for field in ("leaf key", "leaf key kind", "leaf value", "branch key")),
     *(LATER_PAGE, LOCK_FILE),
 )
-"""Those that neither crash LMDB, and with it the simulation, nor may give wrong answers until the next scrub."""
+"""Those that cannot crash LMDB, and with it the simulation."""
 PAGE_TRANSACTION: Final = 8
 """An offset in a page's header."""
 ROLL_CALL_S: Final = 30.0
