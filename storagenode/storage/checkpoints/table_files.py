@@ -95,6 +95,7 @@ class TableFiles:
         self._recorded_in = 1 if end is None else end.file
         self._frames: list[bytes] = []  # without their CRCs
         self._has_former = True
+        self._durable_names: set[int] = set()
 
     def note(self, state: FileState) -> None:
         """Take what the table of the newest state needs. Call it on the store's writer thread."""
@@ -126,14 +127,15 @@ class TableFiles:
         for frame in frames:
             crc = crc32(frame, crc)
             parts += [_CRC.pack(crc), frame]
-        content, is_new = b"".join(parts), not self._disk.exists(path)
+        content = b"".join(parts)
         with closing(self._disk.open(path, create=True)) as file:
             file.write_at(end.offset, content)
             if file.size() > end.offset + len(content):
                 file.truncate(end.offset + len(content))
             file.sync()
-        if is_new:
+        if end.file not in self._durable_names:  # an earlier process may have created it, and been killed
             self._disk.sync_directory(self._folder.path)
+            self._durable_names.add(end.file)
         return FileEnd(end.file, end.offset + len(content), crc)
 
     def drop_former(self) -> None:

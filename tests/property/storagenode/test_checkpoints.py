@@ -107,13 +107,13 @@ class Machine:
             self.store.checkpoints.begin()()
 
     def kill(self):
+        self.lacks_table |= not self.store.checkpoints.is_current  # unlike a node, it goes on beyond its checkpoint
         self.store.close()
         self.unfinished.clear()
         self.stores.clear_staged()
         self.stores.adopt(lambda _: True)
         position, self.store = self.store.applied().position, self.stores.open(*IDS)
         assert self.store.applied().position >= position
-        self.lacks_table |= not self.store.is_proved  # unlike a node, it goes on beyond its checkpoint
         self.store.prove()
 
     def cut_power(self):
@@ -250,7 +250,7 @@ MUTANTS.add(
     "no pin",
     None,
     DAMAGED,
-    replaced(lmdb_environment.Environment, "_pin", lambda self: _NoPin(self._begin())),
+    replaced(lmdb_environment.Environment, "_pin", lambda self: _NoPin(self._file.begin())),
     replaced(Checkpoints, "require_pin", lambda *_: None),  # or the first write would notice
 )
 MUTANTS.add(
