@@ -229,7 +229,7 @@ class RequestHandler:
         if body is _NO_BODY and len(self._received.body) <= READ_BYTES_MAX:
             with suppress(Exception):  # the client must still get its answer
                 body = self.protocol.decode(self._received, self.operation.shape)
-        return api_change(self.name, self.operation.shape, body)
+        return api_change(self.name, self.operation.shape, body, is_encrypted=self._gateway.audit.is_encrypted)
 
     def _is_valid(self) -> bool:
         """Return whether the request names an operation, and its body has passed that operation's shape."""

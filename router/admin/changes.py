@@ -32,12 +32,15 @@ _FAULT_TARGETS: Final = ("node", "zone", "table", "process", "peer")
 _COMMAND_OPTIONS: Final = ("change", "mode", "switch", "unsafe", "partition")  # not `at`, which is an item's key
 
 
-def api_change(operation: str, shape: OperationShape, body: Mapping[str, Any]) -> AdminChange:
+def api_change(
+    operation: str, shape: OperationShape, body: Mapping[str, Any], *, is_encrypted: bool = False
+) -> AdminChange:
     """Describe an operation by the resources that it names, the names of its other members, and harmless values."""
     created = body.get("TableCreationParameters")  # of an import
     resources = [*_texts(created if isinstance(created, dict) else {}, ("TableName",)), *_texts(body, RESOURCE_MEMBERS)]
     others = (name[:WORD_LENGTH_MAX] for name in body if name not in RESOURCE_MEMBERS)
-    return AdminChange(operation, ",".join(resources), ",".join(others), change_values(shape, body))
+    values = change_values(shape, body, is_encrypted=is_encrypted)
+    return AdminChange(operation, ",".join(resources), ",".join(others), values)
 
 
 def route_change(request: HttpRequest) -> AdminChange | None:

@@ -16,10 +16,11 @@ _CLAIMED_KEY: Final = re.compile(rb"Credential=([^/ ]{1,32})/[0-9]{8}/")
 
 
 class RequestAudit:
-    """Adds HTTP requests to an audit `log`."""
+    """Adds HTTP requests to an audit `log`. `is_encrypted` tells whether the cluster has a key service."""
 
-    def __init__(self, clock: Clock) -> None:
+    def __init__(self, clock: Clock, *, is_encrypted: bool = False) -> None:
         self.log = AuditLog()
+        self.is_encrypted = is_encrypted
         self._clock = clock
 
     def add(

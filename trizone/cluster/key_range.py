@@ -55,7 +55,7 @@ class KeyRange:
     def cut(self, key: bytes) -> tuple[KeyRange, KeyRange]:
         """The keys below `key`, and the others. Raises ValueError unless `can_cut(key)`."""
         if not self.can_cut(key):
-            raise ValueError(f"{key.hex()} is not a row key inside the range")
+            raise ValueError("the cut is not a row key inside the range")
         return KeyRange(self.low, key), KeyRange(key, self.high)
 
 

@@ -56,6 +56,13 @@ def values_of(operation, body):
     return api_change(operation, operations_by_name(APIS)[operation].shape, body).values
 
 
+def test_an_encrypted_cluster_logs_no_attributes_name():
+    body = {"TimeToLiveSpecification": {"Enabled": True, "AttributeName": "discharged"}}
+    shape = operations_by_name(APIS)["UpdateTimeToLive"].shape
+    change = api_change("UpdateTimeToLive", shape, body, is_encrypted=True)
+    assert change.values == "TimeToLiveSpecification[Enabled:true]"
+
+
 def filled(model, name, leaf):
     """Return a value with every member of a shape, and `leaf` for all but the names that may be logged."""
     shape = model[name]
