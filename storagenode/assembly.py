@@ -43,6 +43,7 @@ from trizone.storagenode.transfer.transfers import Transfers
 from trizone.storagenode.trimming.trimming import Trimming
 from trizone.storagenode.upkeep.disk_meter import DiskMeter
 from trizone.storagenode.upkeep.encrypting import Encrypting
+from trizone.storagenode.upkeep.folder_key import get_folder_key
 from trizone.storagenode.upkeep.load_checks import LoadChecks
 from trizone.storagenode.upkeep.scrub import METHOD as SUMS_METHOD
 from trizone.storagenode.upkeep.upkeep import NodeUpkeep
@@ -116,6 +117,7 @@ class Assembly:
         self.encrypting = Encrypting(parts, self.copies)
         self.loops += [
             self.encrypting.run,
+            partial(get_folder_key, parts, seams.random),
             *self.trimming.loops,
             *self.transfers.loops,
             partial(parts.space.run, parts.executor, lambda: parts.log.new_segment_bytes),

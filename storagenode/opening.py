@@ -66,6 +66,8 @@ def open_parts(
     """Recover the log and review the stores, and add to `opened` what a failed start must close. Blocks."""
     disk, data, clock = seams.disk, settings.data, seams.clock
     guard = DowngradeGuard(disk, data, identity)
+    if seams.folder is not None and seams.folder.has_key:
+        guard.set_lockable()
     may_deflate = partial(_may_deflate, settings, catalog)
     seams.stores.large = LargeStores(settings.large_store_bytes, may_deflate, guard.set_upgraded)
     counts = FlushCounts(None if settings.ephemeral else disk, data)
@@ -73,7 +75,9 @@ def open_parts(
     opened.callback(log.close)
     copy = "" if settings.ephemeral else last_copy(disk, data)
     review_stores(disk, data, stop, recovered, seams.stores, custody := Custody(seams.stores, log))
-    plain = PlainData(disk, data, is_watched=seams.ring is not None, is_new=identity.incarnation == 1)
+    plain = PlainData(
+        disk, data, is_watched=seams.ring is not None, is_new=identity.incarnation == 1, folder=seams.folder
+    )
     catalog.topology = load_catalog(disk, data)
     random = Random(seams.random.below(1 << 62))
     attester = _attester(settings, seams, identity, recovered.flushes, counts, space)

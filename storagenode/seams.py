@@ -3,6 +3,7 @@
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
+from trizone.cluster.encryption.folder_encryption import FolderEncryption
 from trizone.cluster.encryption.key_ring import KeyRing
 from trizone.cluster.net.transport import Transport
 from trizone.cluster.runtime.clock import Clock
@@ -68,3 +69,5 @@ class Seams:
     """How long the node waits after a restart for a peer that is not known to be out, nor to have been its partner."""
     list_sizes: Callable[[str], Mapping[str, int]] | None = None
     """Returns the bytes on disk of all that a folder holds, by relative path. With None, the disk use is unknown."""
+    folder: FolderEncryption | None = None
+    """Has the kernel encrypt the files that `disk` creates. It is unlocked already."""

@@ -32,12 +32,14 @@ from trizone.autoadmin.consensus.records import (
 )
 from trizone.cluster.flush_counts import FlushCounts
 from trizone.cluster.lmdb.lock import allocate_lock_file
+from trizone.cluster.lmdb.meta import DATA_FILE
 from trizone.cluster.lmdb.structure import structural_damage
 from trizone.cluster.runtime.ballast import ADMIN_BALLAST_BYTES, Ballast
 from trizone.cluster.runtime.disk import FULL_ERRORS
 from trizone.cluster.runtime.local_disk import LocalDisk, UnsyncedDisk
 
 MAP_BYTES = 1 << 30
+STATE_FILE = f"state/{DATA_FILE}"
 
 
 class StateError(Exception):
@@ -62,21 +64,27 @@ class StateStore(Protocol):
         ...
 
 
+def lock_directory(directory: str) -> int:
+    """Create and lock a member's data directory, and return the lock's descriptor. Raises StateError."""
+    os.makedirs(directory, exist_ok=True)
+    lock = os.open(f"{directory}/lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
+    try:
+        fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        os.close(lock)
+        raise StateError(f"The data directory {directory} is in use by another auto-admin.") from None
+    return lock
+
+
 class LmdbState:
     """The state in an LMDB environment of its own, which one process holds at a time."""
 
-    def __init__(self, directory: str, *, syncs: bool = True) -> None:
-        """Open or make it. Raises StateError when another process has it, or it is damaged."""
-        os.makedirs(directory, exist_ok=True)
+    def __init__(self, directory: str, *, syncs: bool = True, disk: LocalDisk | None = None) -> None:
+        """Open or make it, by default on a plain disk. Raises StateError when it is in use or damaged."""
         self._directory = directory
         self._syncs = syncs
-        self._disk = LocalDisk() if syncs else UnsyncedDisk()
-        self._lock = os.open(f"{directory}/lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
-        try:
-            fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            os.close(self._lock)
-            raise StateError(f"The data directory {directory} is in use by another auto-admin.") from None
+        self._disk = (disk or LocalDisk()) if syncs else UnsyncedDisk()
+        self._lock = lock_directory(directory)
         self._environment: lmdb.Environment | None = None
         self._ballast = Ballast(self._disk, directory, ADMIN_BALLAST_BYTES)
         self._sum: int | None = None  # None until the records are read, after each opening
@@ -161,6 +169,11 @@ class LmdbState:
                 total += checksum_of(value) - checksum_of(before)
             transaction.put(MEMBER, member_value(write.member, total))
         self._sum = total
+
+    def replace_file(self, rewrite: Callable[[str], None]) -> None:
+        """Have `rewrite` replace the closed LMDB file by one with the same content. Raises OSError."""
+        self._close_environment()
+        rewrite(f"{self._directory}/{STATE_FILE}")
 
     def close(self) -> None:
         """Close the environment and let another process have it."""

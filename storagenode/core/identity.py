@@ -14,6 +14,7 @@ from functools import partial
 
 import msgspec
 
+from trizone.cluster.encryption.folder_keys import KEYS_FOLDER
 from trizone.cluster.flush_counts import FlushCounts
 from trizone.cluster.identity import set_aside
 from trizone.cluster.ids import random_id
@@ -29,11 +30,12 @@ FORGOTTEN_STARTS_MAX = 100_000
 FLUSH_COUNT_BITS = 48
 """The bits of a flush count above these count the accepted losses."""
 WATCH_INTERVAL_S = 1.0
-_BEFORE_IDENTITY = ("lock", f"{FILE_NAME}.new", "lost+found", "ephemeral", "ephemeral.new", "crash")
+_BEFORE_IDENTITY = ("lock", f"{FILE_NAME}.new", "lost+found", "ephemeral", "ephemeral.new", "crash", KEYS_FOLDER)
 """What an empty data directory may hold. The root of an ext4 volume has `lost+found`."""
 _ENCRYPTED = " (encrypted: it needs a release after 0.2.0)"
 _UPGRADED = " (upgraded: it needs release 0.7.0 or later)"
-_MARKS = (_UPGRADED, _ENCRYPTED)
+_LOCKABLE = " (lockable: it needs a release after 0.7.0)"
+_MARKS = (_LOCKABLE, _UPGRADED, _ENCRYPTED)
 """They follow the cluster's id in the file. Older releases then take the folder for another cluster's, and say so."""
 
 
@@ -72,7 +74,8 @@ class DowngradeGuard:
     """Keeps older releases out of a folder with data that they would destroy. Any thread may use it.
 
     They would delete encrypted data as damaged. They refuse a deflated store, but discard it at their fourth start.
-    And they throw a store away after a power cut or a crash loop, although it may have no snapshot.
+    And they throw a store away after a power cut or a crash loop, although it may have no snapshot. None of them
+    unlocks the files that the kernel encrypts.
     """
 
     def __init__(self, disk: Disk, directory: str, identity: Identity) -> None:
@@ -95,6 +98,10 @@ class DowngradeGuard:
     def set_upgraded(self) -> bool:
         """Mark the folder as upgraded, and return whether that has worked. This blocks, once in its life."""
         return self.is_upgraded or self._add(_UPGRADED)
+
+    def set_lockable(self) -> bool:
+        """Mark the folder as one with a key of its own, and return whether that has worked. This blocks."""
+        return self._add(_LOCKABLE)
 
     def _add(self, mark: str) -> bool:
         with self._writing, suppress(OSError):  # callers are in the middle of a step; the next one tries again
@@ -128,8 +135,7 @@ def start_identity(
     set_aside.finish_setting_aside(disk, directory)
     content = read_file(disk, f"{directory}/{FILE_NAME}")
     if content is None:
-        names = [name for name in disk.list(directory) if not name.startswith(set_aside.PREFIX)]
-        if others := [name for name in names if name not in _BEFORE_IDENTITY]:
+        if others := _names_in_use(disk, directory):
             raise IdentityError(
                 f"{directory} holds {others[0]!r} but no {FILE_NAME}: it is not a storage node's data directory, "
                 "or its identity was lost; start on an empty directory to join as a new node."
@@ -142,6 +148,16 @@ def start_identity(
     identity = msgspec.structs.replace(identity, keeps_checkpoints=True, lease=lease)
     _write(disk, directory, identity, _marks_in(content))
     return identity
+
+
+def is_empty(disk: Disk, directory: str) -> bool:
+    """Return whether a start on this directory makes a new node. Raises OSError."""
+    return not _names_in_use(disk, directory)
+
+
+def _names_in_use(disk: Disk, directory: str) -> list[str]:
+    names = [name for name in disk.list(directory) if not name.startswith(set_aside.PREFIX)]
+    return [name for name in names if name not in _BEFORE_IDENTITY]
 
 
 def has_outdated_records(identity: Identity, content: bytes) -> bool:
@@ -189,8 +205,12 @@ def accept_loss(disk: Disk, directory: str, cluster_id: str) -> None:
 
 def unknown_mark(identity: Identity) -> str:
     """Return the mark by which a later release keeps this one out of the folder, or "" if there is none."""
-    found = re.search(r"\(\w+: it needs [^)]*\)", identity.cluster_id.removesuffix(_ENCRYPTED).removesuffix(_UPGRADED))
+    found = re.search(r"\(\w+: it needs [^)]*\)", _without_marks(identity.cluster_id))
     return found[0] if found else ""
+
+
+def _without_marks(cluster_id: str) -> str:
+    return cluster_id.removesuffix(_ENCRYPTED).removesuffix(_UPGRADED).removesuffix(_LOCKABLE)
 
 
 def _marks_in(content: bytes | None) -> frozenset[str]:
@@ -209,7 +229,7 @@ def _next(directory: str, content: bytes, cluster_id: str) -> Identity:
         last = msgspec.json.decode(content, type=Identity)
     except msgspec.DecodeError as error:
         raise IdentityError(f"{directory}/{FILE_NAME} cannot be read ({error}): {LogCorrupt.REMEDY}") from error
-    owner = last.cluster_id.removesuffix(_ENCRYPTED).removesuffix(_UPGRADED)
+    owner = _without_marks(last.cluster_id)
     if owner != cluster_id:
         raise IdentityError(
             f"{directory} belongs to cluster {owner}, and this process was started for cluster {cluster_id}."

@@ -146,6 +146,10 @@ class LmdbStores:
         """Delete the former generations."""
         self._generations.delete_unused()
 
+    def folder_of(self, partition: int, replica: int) -> str:
+        """The replica's own folder, which holds its store once that is settled."""
+        return self._path(partition, replica)
+
     def file_bytes(self, partition: int, replica: int) -> int:
         """The size of a store's file, or 0 if that cannot be opened."""
         try:

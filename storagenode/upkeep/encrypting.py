@@ -7,13 +7,17 @@ restart just repeats the unfinished ones.
 *Plain* means not encrypted. `PlainData` (`self._plain`) tracks whether the disk may hold such data, and `is_watched`
 only on a node with a key service. Whoever sees some calls `found`, which raises the count `findings`, and so makes the
 clean-up start over. `record_gone` saves that the clean-up is complete.
+
+A store is plain if its rows are, or if its file is in a folder with a key (`folder_key.py`). One copy mends both.
 """
 
 import asyncio
 import logging
+import os
 from functools import partial
 from typing import Final
 
+from trizone.cluster.encryption.folder_state import FolderState
 from trizone.storagenode.core.store_errors import StoreError, is_out_of_space
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.incidents import ReplicaWork
@@ -53,13 +57,28 @@ class Encrypting:
         """Work until cancelled."""
         while self._plain.is_watched:
             await asyncio.sleep(CHECK_SECONDS)
-            for hosted in [each for each in self._replicas if _has_plain_store(each)]:
+            in_plain_files = await self._check_files() if self._plain.folder_state is FolderState.MOVING else set()
+            for hosted in [each for each in self._replicas if _has_plain_store(each) or each in in_plain_files]:
                 if self._plain.found():
                     await self._executor.run(self._plain.remove_marker)
-                if _may_rewrite(hosted) and self._not_before.get(hosted.partition_id, 0.0) <= self._clock.boottime():
+                is_due = self._not_before.get(hosted.partition_id, 0.0) <= self._clock.boottime()
+                if (_has_plain_store(hosted) or hosted in in_plain_files) and _may_rewrite(hosted) and is_due:
                     await self._attempt(hosted)
-            if not self._plain.is_gone:
+            if not (self._plain.is_gone or in_plain_files):
                 await self._remove_leftovers()
+
+    async def _check_files(self) -> set[HostedReplica]:
+        """Encrypt the small files that are plain, and return the replicas whose stores have plain files."""
+        settled = [each for each in self._replicas if is_settled(each.store)]
+        paths = await self._executor.run(self._plain.plain_files)
+        if not self._space.short:
+            try:
+                await self._executor.run(partial(self._plain.rewrite_small_files, paths))
+            except OSError as error:
+                if not is_out_of_space(error):
+                    raise
+        folders = set(map(os.path.dirname, paths))
+        return {each for each in settled if self._stores.folder_of(each.partition_id, each.replica.replica) in folders}
 
     async def _attempt(self, hosted: HostedReplica) -> None:
         """Copy all rows into an encrypted store and swap it in, unless the partition has split meanwhile."""
@@ -89,6 +108,10 @@ class Encrypting:
         if not log.is_fresh:  # older segments remain until they are trimmed
             return
         await self._executor.run(partial(self._stores.empty_trash, 1 << 62))  # the bytes to free: everything
+        if plain.folder_state is FolderState.MOVING:
+            plain_files = await self._executor.run(plain.plain_files)
+            if plain_files:
+                return
         if self._fresh_after == plain.findings and not self._stores.trash_bytes and self._replicas_are_encrypted():
             try:
                 await plain.record_gone(self._executor)
@@ -125,7 +148,7 @@ def _may_rewrite(hosted: HostedReplica) -> bool:
     machine = hosted.partition
     if hosted.errors.pause_s(ReplicaWork.ENCRYPTION):
         return False
-    if not _has_plain_store(hosted) or machine.applied_schema is None or machine.applied_schema.encryption is None:
+    if machine.applied_schema is None or machine.applied_schema.encryption is None:
         return False
     is_being_read = machine.observers or hosted.lifecycle.unverified_copies
     return (

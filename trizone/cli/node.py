@@ -27,6 +27,7 @@ def define_node(node: Parser) -> None:
             command.add_argument("node", metavar="NODE", help="the node's name or id")
     _add_maintenance(node)
     _add_recover(node)
+    _add_unlock(node)
     adopt = node.add_subcommand("adopt", "continue with a node's copy of the catalog, when the status asks", _adopt)
     add_target(adopt)
     adopt.add_argument("node", metavar="NODE", help="the node's name or id")
@@ -107,6 +108,30 @@ def _recover(arguments: argparse.Namespace) -> None:
     from trizone.cli.node_recovery import recover
 
     recover(arguments)
+
+
+def _add_unlock(node: Parser) -> None:
+    unlock = node.add_subcommand("unlock", "let programs such as cp read the files of stopped processes", _unlock)
+    unlock.add_argument(
+        "--data",
+        type=folder_path,
+        metavar="DIR",
+        default=DATA_DEFAULT,
+        help="unlock all nodes and auto-admins in this data directory of trizone up (default: %(default)s)",
+    )
+    unlock.add_argument(
+        "--config",
+        metavar="FILE",
+        action="append",
+        default=[],
+        help="unlock the node or auto-admin with this settings file instead (repeatable; default: none)",
+    )
+
+
+def _unlock(arguments: argparse.Namespace) -> None:
+    from trizone.cli.node_unlocking import unlock
+
+    unlock(arguments)
 
 
 def _adopt(arguments: argparse.Namespace) -> None:

@@ -47,6 +47,8 @@ class StatusServer:
     ) -> None:
         self.before_metrics: Callable[[], Awaitable[None]] | None = None
         """Brings up to date what is measured only on demand."""
+        self.unready_reason = "not ready yet"
+        """What /readyz says while `ready` is false."""
         self._registry = registry
         self._ready = ready
         self._waiting_for = waiting_for
@@ -120,7 +122,7 @@ class StatusServer:
                 self._ignored.add(form)
                 _log.warning("/readyz ignores the parameter %.40r; use ?connected or ?synced", form)
         if not self._ready():
-            return _StatusResponse(503, b"not ready yet\n")
+            return _StatusResponse(503, f"{self.unready_reason}\n".encode())
         if "connected" in forms and self._isolation is not None and (reason := await self._isolation()):
             return _StatusResponse(503, f"{reason}\n".encode())
         if "synced" in forms and (reason := self._waiting_for()):

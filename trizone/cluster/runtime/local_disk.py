@@ -5,6 +5,7 @@ import os
 import shutil
 import uuid
 from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
 
 from trizone.cluster.runtime.disk import FileOrigin, Volume
 from trizone.cluster.system.files import (
@@ -87,11 +88,17 @@ class LocalDisk:
     _file: Callable[[int], LocalFile] = LocalFile
     before_creating: Callable[[], None] | None = None
     """If set, it is called before a file or folder may be created, on the thread that does so."""
+    create_file: Callable[[str], None] | None = None
+    """If set, it is called next with a file's path, and may create the file in its own way, such as encrypted."""
+    guard_rename: Callable[[str], AbstractContextManager[object]] = nullcontext
+    """Returns the context in which a rename to this path runs."""
 
     def open(self, path: str, *, create: bool = False) -> LocalFile:
         """Open for reading and writing. Raises FileNotFoundError unless `create`."""
         if create and self.before_creating:
             self.before_creating()
+        if create and self.create_file:
+            self.create_file(path)
         flags = os.O_RDWR | os.O_CLOEXEC | (os.O_CREAT if create else 0)
         return self._file(os.open(path, flags, 0o600))
 
@@ -119,7 +126,8 @@ class LocalDisk:
 
     def rename(self, source: str, target: str) -> None:
         """Move a file or folder, replacing a file of the target name."""
-        os.replace(source, target)
+        with self.guard_rename(target):
+            os.replace(source, target)
 
     def remove(self, path: str) -> None:
         """Remove a file."""

@@ -1,0 +1,186 @@
+"""A folder's key on a real volume: damage, copies, a full disk, and the kernel's quota."""
+
+import errno
+import shutil
+import subprocess
+from contextlib import suppress
+
+import pytest
+
+from tests.support.encrypting_volume import ext4_volume
+from trizone.cluster.encryption.folder_encryption import FolderEncryption, FolderLockedError
+from trizone.cluster.encryption.folder_keys import RECORD_BYTES
+from trizone.cluster.encryption.folder_start import open_folder
+from trizone.cluster.encryption.folder_state import FolderState
+from trizone.cluster.encryption.key_file import KeyFileService
+from trizone.cluster.encryption.key_service import KeyRefusedError
+from trizone.cluster.runtime.executor import InlineExecutor
+from trizone.cluster.runtime.files import replace_file
+from trizone.cluster.runtime.local_disk import LocalDisk
+from trizone.cluster.runtime.random_source import SystemRandom
+from trizone.cluster.settings import Settings
+from trizone.cluster.system import fscrypt
+from trizone.cluster.system.fscrypt import FileState, file_state
+
+pytestmark = pytest.mark.extended
+
+
+@pytest.fixture
+def volume(tmp_path):
+    with ext4_volume(tmp_path, 16) as made:
+        yield made
+
+
+@pytest.fixture
+def data(volume):
+    (volume.path / "data").mkdir()
+    return volume.path / "data"
+
+
+@pytest.fixture
+def service(key_file):
+    return KeyFileService(Settings(cluster_id="any", encryption_key_file=str(key_file)), SystemRandom())
+
+
+async def unlocked(data, service):
+    """Return the folder's encryption, and the disk that belongs to it."""
+    folder = FolderEncryption(disk := LocalDisk(), str(data), ["catalog"], service)
+    await folder.unlock()
+    return folder, disk
+
+
+async def with_key(data, service, content=None):
+    folder, disk = await unlocked(data, service)
+    await folder.begin(SystemRandom(), InlineExecutor())
+    if content:
+        replace_file(disk, str(data), "catalog", content)
+    return folder, disk
+
+
+def key_files(data):
+    return [path for path in data.glob("folder-keys/*") if path.is_file()]
+
+
+def damage(path, offset):
+    content = bytearray(path.read_bytes())
+    content[offset] ^= 1
+    path.write_bytes(content)
+
+
+@pytest.mark.parametrize("offset", [40, RECORD_BYTES + 40])
+async def test_one_damaged_record_of_the_key_is_repaired(volume, data, service, offset):
+    await with_key(data, service, b"secret")
+    (path,) = key_files(data)
+    whole = path.read_bytes()
+    damage(path, offset)
+    volume.remount()
+    folder, _ = await unlocked(data, service)
+    folder.repair_key_file()
+    assert ((data / "catalog").read_bytes(), path.read_bytes()) == (b"secret", whole)
+
+
+async def test_a_lost_key_is_named_and_a_copy_saves_the_data_until_the_next_mount(volume, data, service):
+    await with_key(data, service, b"secret")
+    (path,) = key_files(data)
+    damage(path, 40)
+    damage(path, RECORD_BYTES + 40)
+    with pytest.raises(FolderLockedError, match=rf"{path}, is missing or damaged.*cp -a"):
+        await unlocked(data, service)
+    subprocess.run(["cp", "-a", data, copy := volume.path / "copy"], check=True)
+    volume.remount()
+    with pytest.raises(FolderLockedError, match="start on an empty data directory"):
+        await unlocked(data, service)
+    shutil.rmtree(data / "folder-keys")
+    with pytest.raises(FolderLockedError, match=r"catalog is encrypted, and .* lacks its key"):
+        await unlocked(data, service)
+    assert (await unlocked(copy, service))[0].state is FolderState.WAITING
+    assert (copy / "catalog").read_bytes() == b"secret"
+
+
+async def test_a_locked_folder_asks_for_the_key_service(volume, data, service):
+    await with_key(data, service, b"secret")
+    assert (await unlocked(data, None))[0].has_key
+    volume.remount()
+    with pytest.raises(FolderLockedError, match="set encryption_key_file or kms_endpoint"):
+        await unlocked(data, None)
+
+
+async def test_files_of_a_former_key_stay_readable(volume, data, service):
+    await with_key(data, service, b"secret")
+    (data / "folder-keys/policy").rmdir()
+    await with_key(data, service)
+    volume.remount()
+    await unlocked(data, service)
+    assert (len(key_files(data)), (data / "catalog").read_bytes()) == (2, b"secret")
+
+
+async def test_a_plain_draft_is_not_reused(data, service):
+    (data / "catalog.new").write_bytes(b"left by a crash")
+    await with_key(data, service, b"secret")
+    assert file_state(str(data / "catalog")) is FileState.UNLOCKED
+
+
+async def test_a_rewrite_does_not_undo_a_replacement(data, service):
+    (path := data / "catalog").write_bytes(b"old")
+    folder, disk = await with_key(data, service)
+    assert folder.plain_files() == [str(path)]
+    origin = disk.origin
+
+    def replace_meanwhile(name):
+        found, disk.origin = origin(name), origin
+        replace_file(disk, str(data), "catalog", b"new")
+        return found
+
+    disk.origin = replace_meanwhile
+    folder.rewrite(str(path))
+    assert (path.read_bytes(), folder.plain_files()) == (b"new", [])
+    assert sorted(each.name for each in data.iterdir()) == ["catalog", "folder-keys"]
+
+
+def fill(volume):
+    with (volume.path / "filler").open("wb", buffering=0) as file, suppress(OSError):
+        while True:
+            file.write(bytes(4096))
+
+
+async def test_a_full_disk_delays_the_key_and_the_rewrite_and_loses_nothing(volume, data, service):
+    (path := data / "catalog").write_bytes(content := 100_000 * b"x")
+    folder, _ = await unlocked(data, service)
+    fill(volume)
+    with pytest.raises(OSError, check=lambda error: error.errno == errno.ENOSPC):
+        await folder.begin(SystemRandom(), InlineExecutor())
+    (volume.path / "filler").unlink()
+    await folder.begin(SystemRandom(), InlineExecutor())
+    fill(volume)
+    with pytest.raises(OSError, check=lambda error: error.errno == errno.ENOSPC):
+        folder.rewrite(str(path))
+    (volume.path / "filler").unlink()
+    folder.rewrite(str(path))
+    volume.remount()
+    await unlocked(data, service)
+    assert (file_state(str(path)), path.read_bytes()) == (FileState.UNLOCKED, content)
+
+
+@pytest.mark.parametrize(("used", "state"), [(0.1, FileState.UNLOCKED), (0.6, FileState.LOCKED)])
+async def test_a_stop_locks_the_folder_only_if_keys_are_scarce(data, service, monkeypatch, used, state):
+    folder, _ = await with_key(data, service, b"secret")
+    monkeypatch.setattr(fscrypt, "used_key_quota", lambda: used)
+    folder.lock_if_keys_are_scarce()
+    assert file_state(str(data / "catalog")) is state
+
+
+@pytest.mark.parametrize("call", ["wrap", "unwrap"])
+async def test_a_new_process_that_may_not_use_the_default_key_starts_without_one(data, service, monkeypatch, call):
+    async def deny(*_):
+        raise KeyRefusedError("AccessDeniedException", "No.")
+
+    monkeypatch.setattr(service, call, deny)
+    folder = FolderEncryption(LocalDisk(), str(data), [], service)
+    await open_folder(folder, "127.0.0.1:0", pytest.fail, is_new=True)
+    assert (folder.state, list(data.iterdir())) == (FolderState.WAITING, [])
+
+
+async def test_a_folder_that_its_owner_encrypts_needs_no_key(data, service):
+    fscrypt.set_policy(str(data), fscrypt.add_key(str(data), SystemRandom().bytes(fscrypt.KEY_BYTES)))
+    folder, _ = await unlocked(data, service)
+    assert (folder.state, folder.has_key) == (FolderState.ENCRYPTED, False)
