@@ -20,6 +20,7 @@ from trizone.cluster.lmdb.meta import FileState
 from trizone.cluster.runtime.disk import Disk
 from trizone.cluster.runtime.files import read_file
 from trizone.dynamo.checksum import crc32
+from trizone.storagenode.core.store_errors import is_out_of_space
 from trizone.storagenode.storage.integrity.page_table import PageTable
 from trizone.storagenode.storage.store_folder import StoreFolder
 
@@ -119,7 +120,8 @@ class TableFiles:
         try:
             self._end = self._write(self._end, frames)
         except OSError as error:
-            _log.warning("the page table in %s cannot be saved now: %s", self._folder.path, error)
+            if not is_out_of_space(error):  # which the node reports once for all stores
+                _log.warning("the page table in %s cannot be saved now: %s", self._folder.path, error)
             self._end = None
 
     def _write(self, end: FileEnd, frames: list[bytes]) -> FileEnd:
@@ -139,10 +141,10 @@ class TableFiles:
         return FileEnd(end.file, end.offset + len(content), crc)
 
     def drop_former(self) -> None:
-        """Empty the other file, now that the checkpoint of the last saved frame is recorded."""
+        """Void the other file, now that the last saved frame's checkpoint is recorded. It keeps its space."""
         if self._end is None or not (self._has_former or self._end.file != self._recorded_in):
             return
         self._recorded_in, self._has_former = self._end.file, False
         former = f"{self._folder.path}/{FILE_NAMES[1 - self._recorded_in]}"
         with suppress(OSError), closing(self._disk.open(former)) as file:
-            file.truncate(0)
+            file.write_at(0, bytes(_CRC.size + _HEADER.size))

@@ -50,13 +50,13 @@ def store(tmp_path, disk):
         yield opened
 
 
-def test_the_files_stay_below_a_five_hundredth_of_the_store(store, tmp_path):
+def test_the_files_stay_below_a_three_hundredth_of_the_store(store, tmp_path):
     random, used = Random(1), set()
     for _ in range(40):
         save(store, random.sample(KEYS, 20))
         sizes = {path.name: path.stat().st_size for path in tmp_path.glob("pages.*")}
         used |= {name for name, size in sizes.items() if size}
-        assert sum(sizes.values()) < store.space().file / 500
+        assert sum(sizes.values()) < store.space().file / 300
     assert used == set(FILE_NAMES)
 
 
