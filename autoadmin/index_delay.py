@@ -29,8 +29,6 @@ class IndexDelay:
     def __init__(self, delay_s: float) -> None:
         self._delay_s = delay_s
         self._deadlines: dict[int, float] = {}
-        self.verified: Callable[[frozenset[int]], frozenset[int]] = lambda indexes: indexes
-        """Returns those of the backfilled indexes whose stores are verified."""
 
     @property
     def next_deadline(self) -> float:
@@ -50,7 +48,7 @@ class IndexDelay:
         for action in plan:
             if isinstance(action, ActivateIndexes):
                 delays = {id_: self._delay_of(table_of(id_)) for id_ in action.indexes}
-                if indexes := ready(self.verified(action.indexes), delays):
+                if indexes := ready(action.indexes, delays):
                     actions.append(replace(action, indexes=indexes))
             elif isinstance(action, ActivateTables):
                 allocating = (id_ for id_ in action.tables if _gains_vector_index(table_of(id_)))

@@ -40,7 +40,6 @@ from trizone.autoadmin.events import EventLog
 from trizone.autoadmin.executor import Control, Make
 from trizone.autoadmin.foreign_peers import ForeignPeers
 from trizone.autoadmin.identity_guard import MemberGuard
-from trizone.autoadmin.index_checks import IndexChecks
 from trizone.autoadmin.jobs import with_current_jobs
 from trizone.autoadmin.levels import Levels
 from trizone.autoadmin.link_reports import LinkReports
@@ -185,7 +184,6 @@ class AutoAdmin:
         self._nodes = Nodes(self._control, self._adoption, settings.cluster_id)
         self._foreign_peers = foreign_peers = ForeignPeers(settings.cluster_id)
         tasks = self._member.tasks
-        self._control.index_delay.verified = IndexChecks(self._control, transport, tasks).verified
         self.node_attester = NodeAttester(self._control, self._member)
         self._sessions = NodeSessions(
             self._control, self._adoption, self._levels, foreign_peers, self.splits, tasks, self.node_attester

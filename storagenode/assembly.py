@@ -5,7 +5,6 @@ from functools import partial
 from typing import Any
 
 from trizone.cluster.blocks.scratch import Scratch
-from trizone.cluster.blocks.store_checks import VERIFY_METHOD
 from trizone.cluster.catalog.topology import NodePlace
 from trizone.cluster.clients.accepted_loss import NODE_METHOD as ACCEPT_LOSS_METHOD
 from trizone.cluster.disk_use import METHOD as DISK_USE_METHOD
@@ -44,7 +43,8 @@ from trizone.storagenode.trimming.trimming import Trimming
 from trizone.storagenode.upkeep.disk_meter import DiskMeter
 from trizone.storagenode.upkeep.encrypting import Encrypting
 from trizone.storagenode.upkeep.folder_key import get_folder_key
-from trizone.storagenode.upkeep.load_checks import LoadChecks
+from trizone.storagenode.upkeep.load_checks import METHOD as VERIFY_METHOD
+from trizone.storagenode.upkeep.load_checks import end_check
 from trizone.storagenode.upkeep.scrub import METHOD as SUMS_METHOD
 from trizone.storagenode.upkeep.upkeep import NodeUpkeep
 
@@ -80,7 +80,7 @@ class Assembly:
             SNAPSHOT_METHOD: self.transfers.sender.serve,
             SPLIT_METHOD: self.splits.participants.serve,
             SUMS_METHOD: self.upkeep.scrub.serve,
-            VERIFY_METHOD: self.load_checks.serve,
+            VERIFY_METHOD: end_check,
         }
 
     def _build_background(self, parts: NodeParts, seams: Seams) -> None:
@@ -107,7 +107,6 @@ class Assembly:
             seams.checkpoints,
             rollover.before_write,
         )
-        self.load_checks = LoadChecks(parts)
         self.disk_meter = DiskMeter(parts, seams.list_sizes)
         scratch = Scratch(seams.disk, settings.data, parts.executor, seams.random, settings.disk_reserve_bytes)
         meter = Meter(parts, seams.cpu_seconds, seams.loop_page_faults, seams.core_wait_seconds)

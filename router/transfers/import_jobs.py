@@ -34,7 +34,7 @@ async def run_import(run: JobRun) -> None:
             await _fill_new_table(run, run.job.details(Transfer))
             await run.save()
             await asyncio.sleep(earliest_end - run.context.clock.boottime())
-        await finish_load(run, run.job.details(Transfer).counts.size)
+        await finish_load(run)
     except TableDeletedError:
         raise TableDeletedError(cancelled=True) from None
     await open_table(run)
