@@ -55,8 +55,8 @@ def problem_of(hosted: HostedReplica) -> ReplicaProblem | None:
 def replica_report(hosted: HostedReplica, filled: Iterable[int], sent: Mapping[bytes, bytes]) -> node_pb2.ReplicaReport:
     """Build the report of one replica.
 
-    `filled` has the ids of the indexes that hold all of the partition. `sent` has the last key that each running
-    backfill has sent, by the name of its reader.
+    `filled` has the ids of the indexes that hold all of the partition. `sent` has the last key of each backfill that
+    is ahead of its logged progress, by the name of its reader.
     """
     replica = hosted.replica
     applied = hosted.partition.applied

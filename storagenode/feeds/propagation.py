@@ -257,11 +257,11 @@ class Propagation:
             responder.statistics(storage_pb2.StatisticsReply())
 
     def sent(self, hosted: HostedReplica) -> dict[bytes, bytes]:
-        """Return the last key that each backfill of this term has sent, by reader name, for reports to auto-admin."""
-        sent = self._loop.sent(hosted)
+        """Return the last key that each backfill with blocks has read, by reader name, for reports to auto-admin."""
+        sent = {}
         for feed in self._loop.feeds(hosted):
             if isinstance(feed, IndexSender) and feed.blocks is not None and feed.blocks.through:
-                sent.setdefault(feed.reader.name, feed.blocks.through)
+                sent[feed.reader.name] = feed.blocks.through
         return sent
 
     def filled(self, hosted: HostedReplica) -> frozenset[int]:

@@ -24,13 +24,11 @@ from trizone.cluster.requests.executor import Executor
 from trizone.cluster.runtime.clock import Clock, may_delete_by_age
 from trizone.cluster.runtime.pace import TimeShare
 from trizone.storagenode.core.store_errors import DAMAGE
-from trizone.storagenode.feeds.backfill import Backfill
 from trizone.storagenode.feeds.feed import Consumer, Feed
 from trizone.storagenode.feeds.parent_wait import ParentWait
 from trizone.storagenode.replicas.containment import containing
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.incidents import ReplicaWork
-from trizone.storagenode.replicas.verified_copy import VerificationTurns
 from trizone.storagenode.state.changes.readers import (
     ARCHIVE,
     INDEX,
@@ -43,7 +41,6 @@ from trizone.storagenode.state.changes.readers import (
 )
 from trizone.storagenode.state.changes.slices import has_change, read_changes
 from trizone.storagenode.state.commands.indexes import encode_read
-from trizone.storagenode.storage.integrity.verification import STEP_ROWS
 from trizone.storagenode.storage.paging.fetcher import PageLatch
 from trizone.storagenode.storage.paging.probe import Forecast, RowProbe
 
@@ -80,7 +77,6 @@ class _OpenReader:
     """Items read since the last checkpoint."""
     fill_entry: int = 0
     """The position of the last backfill entry proposed."""
-    backfill: Backfill | None = None
     resting: asyncio.TimerHandle | None = None
     """Set while the backfill yields to clients."""
     filled: bool = False
@@ -131,7 +127,6 @@ class ReaderLoop:
         self._replicas = replicas
         self._requests = requests
         self._report = report
-        self._turns = VerificationTurns(clock)
         self._consumers: dict[str, Consumer] = {}
         self._led: dict[HostedReplica, _LedPartition] = {}
         self._woken: dict[HostedReplica, None] = {}  # an ordered set of the partitions to advance
@@ -152,11 +147,6 @@ class ReaderLoop:
         """Return the open feeds of one partition, or of all."""
         partitions = self._led.values() if hosted is None else [self._led.get(hosted)]
         return [each.feed for led in partitions if led is not None for each in led.readers.values()]
-
-    def sent(self, hosted: HostedReplica) -> dict[bytes, bytes]:
-        """Return the last key that each backfill of this term has sent, by reader name, for reports to auto-admin."""
-        readers = self._led[hosted].readers if hosted in self._led else {}
-        return {name: each.backfill.through for name, each in readers.items() if each.backfill is not None}
 
     # --- scheduling ---
 
@@ -406,8 +396,6 @@ class ReaderLoop:
         """
         fill = reader.feed.reader.fill  # `feed.reader` is the reader's record in the replicated state
         if fill is None or reader.filled or hosted.partition.readers.span.end:  # a sealed partition has an end
-            if reader.backfill is not None:
-                reader.backfill.copy.close()
             return
         if reader.feed.filled:
             reader.filled = True
@@ -419,29 +407,22 @@ class ReaderLoop:
             self._step_backfill(hosted, reader, fill)
 
     def _step_backfill(self, hosted: HostedReplica, reader: _OpenReader, fill: Fill) -> None:
-        """Take the backfill's next step once it has rested."""
+        """Propose the backfill's next TOUCH entry once it has rested. That names some keys, whose items the feed sends.
+
+        `fill` is the progress that the log records, so a new leader goes on after the same key.
+        """
         if reader.resting is not None or reader.feed.fills_itself() or self._is_stopped(hosted):
             return  # the next tick tries again
-        reader.backfill = backfill = reader.backfill or Backfill(reader.feed, fill, self._turns)
-        verified_rows = self._share.step_size(STEP_ROWS)
-        if not self._has_pages(hosted, reader.fill_latch, partial(backfill.expect_step, verified_rows)):
+        if not self._has_pages(hosted, reader.fill_latch, partial(reader.feed.expect_fill, fill.through)):
             return
         began = self._clock.boottime()
-        entry = backfill.step(fill, verified_rows)
-        if backfill.copy.awaits_turn:
-            self.wake_later(hosted)
-            return
-        if entry is None and not backfill.copy.is_verifying:
+        if (entry := reader.feed.fill_step(fill)) is None:
             return  # a reply will wake the partition
-        cost_s = self._clock.boottime() - began
-        if entry is not None:
-            reader.fill_entry = hosted.propose(entry)
-            cost_s *= TOUCH_COST
+        cost_s = TOUCH_COST * (self._clock.boottime() - began)
+        reader.fill_entry = hosted.propose(entry)
         self._share.record(began - cost_s, began)
         if rest_s := self._share.rest_s(began):
             reader.resting = asyncio.get_running_loop().call_later(rest_s, self._end_rest, hosted, reader)
-        elif backfill.copy.is_verifying:  # it checks the store in steps, and no event triggers the next
-            self.wake(hosted)
 
     def _end_rest(self, hosted: HostedReplica, reader: _OpenReader) -> None:
         reader.resting = None
@@ -474,8 +455,6 @@ class ReaderLoop:
 
 def _close(reader: _OpenReader) -> None:
     feed = reader.feed
-    if reader.backfill is not None:
-        reader.backfill.copy.close()
     with containing(feed.hosted, _WORK[feed.reader.kind]):
         feed.close()
 

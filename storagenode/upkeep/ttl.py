@@ -22,10 +22,8 @@ from trizone.storagenode.replicas.containment import containing
 from trizone.storagenode.replicas.directory import ReplicaDirectory
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.incidents import ReplicaWork
-from trizone.storagenode.replicas.verified_copy import VerificationTurns
 from trizone.storagenode.state.expiry import row_keys
 from trizone.storagenode.storage.paging.probe import RowProbe
-from trizone.storagenode.upkeep.expiry_backfill import ExpiryBackfill
 
 BATCH_ROWS: Final = 100
 """Items deleted before the sweep yields to the event loop."""
@@ -57,16 +55,12 @@ class TimeToLive:
         self._clock = clock
         self._watchlist = replicas.watchlist(lambda hosted: hosted.partition.expiry is not None)
         self._interval = interval
-        self._turns = VerificationTurns(clock)
-        self._backfills: dict[HostedReplica, ExpiryBackfill] = {}
         self._spared: dict[int, set[bytes]] = {}  # by partition: just written items that the last sweep left
 
     async def run(self) -> None:
         """Sweep until cancelled."""
         while True:
             await asyncio.sleep(self._interval)
-            for hosted in [each for each, backfill in self._backfills.items() if backfill.is_over]:
-                self._backfills.pop(hosted).close()
             replicas = self._watchlist()
             for partition in self._spared.keys() - {hosted.partition_id for hosted in replicas}:
                 del self._spared[partition]
@@ -93,28 +87,15 @@ class TimeToLive:
     async def _backfill_index(self, hosted: HostedReplica) -> None:
         """Propose up to `STEPS_MAX` steps of the expiry index's backfill, and wait for each to be applied."""
         for _ in range(STEPS_MAX):
-            if (backfill := self._backfill_of(hosted)) is None:
+            if (expiry := hosted.partition.expiry) is None or expiry.is_whole:
                 return
-            await hosted.pages.fetch(hosted.store, backfill.expect_step)
-            if backfill.is_over or not hosted.owns_keys:
+            await hosted.pages.fetch(hosted.store, expiry.expect_step)
+            if hosted.partition.expiry != expiry or not hosted.owns_keys:
                 return
-            if (position := backfill.step()) is None:
-                if backfill.awaits_turn:
-                    return
-                await asyncio.sleep(STEP_POLL_INTERVAL_S)
-                continue
+            position = hosted.propose(expiry.next_step(hosted.store))
             while hosted.owns_keys and hosted.partition.applied.position < position:
                 await asyncio.sleep(STEP_POLL_INTERVAL_S)
                 hosted.applying.flush()
-
-    def _backfill_of(self, hosted: HostedReplica) -> ExpiryBackfill | None:
-        """Return the partition's running backfill, or begin one at the logged progress if its index needs that."""
-        if hosted in self._backfills and self._backfills[hosted].is_over:
-            self._backfills.pop(hosted).close()
-        expiry = hosted.partition.expiry
-        if hosted not in self._backfills and expiry is not None and not expiry.is_whole:
-            self._backfills[hosted] = ExpiryBackfill(hosted, expiry, self._turns)
-        return self._backfills.get(hosted)
 
     async def _delete_expired(self, hosted: HostedReplica, spares: bool) -> bool:
         """Propose the deletes of expired items, in batches. Return whether nothing more can be deleted now."""
