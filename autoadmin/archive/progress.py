@@ -11,7 +11,7 @@ from trizone.autoadmin.work_watch import WorkState
 COPY_SHARE: Final = 0.8
 """Of a backup's time. The rest is for reading it back."""
 UNFINISHED_MAX: Final = 0.999
-"""The counts are estimates, and the last items still have to be verified."""
+"""The counts are estimates, and the snapshot still has to be finished."""
 ACTIVE_S: Final = 5.0
 COPYING, READING = "copying", "reading back"
 
@@ -26,7 +26,7 @@ def archive_work(
         if not (wanted.creating or snapshot):
             continue
         read, problem = (archiver.read_items, archiver.problem) if archiver else (None, "")
-        # Verifying a store copies no items for minutes.
+        # A node of release 0.7.0 that verifies a store sends no items for minutes.
         pulse = control.now() if archiver and not problem and archiver.activity.idle_s < ACTIVE_S else None
         items = _live_items(control, table_id) or max((each.items for each in wanted.creating.values()), default=0)
         copied = _share(snapshot.copied_items, items) if snapshot and items else None

@@ -3,8 +3,8 @@
 Such a range is a *part* of a snapshot (snapshot.py). Each step reads from a partition's leader, and uploads one *run*,
 an object of sorted rows.
 
-A damaged store may hide items. So what a leader has sent counts only once that leader has verified the same file in
-the same term. Otherwise the part goes back and reads it again.
+Verifications serve nodes of release 0.7.0 (`trizone/cluster/requests/sources.py`). What such a leader has sent counts
+only once it has verified the same file in the same term. Otherwise the part goes back and reads it again.
 """
 
 from collections.abc import Awaitable, Callable
@@ -19,20 +19,11 @@ from trizone.cluster.archive import manifest as manifests
 from trizone.cluster.archive.encoding import RunBuilder, row_count
 from trizone.cluster.archive.manifest import Run
 from trizone.cluster.key_range import ALL_KEYS, KeyRange
-from trizone.cluster.requests.sources import more_rounds
+from trizone.cluster.requests.sources import CHECKED, more_rounds
 from trizone.cluster.runtime.pace import JobSteps
 
 VERIFY_STEP_BYTES: Final = 48 << 10
 """A step of a verification beside clients counts as a read of this size."""
-LARGE_ROUNDS: Final = 4
-ROUND_RUNS = 256
-"""A partition is verified after each quarter of its items, if that fills so many runs. Each time costs a walk over its
-whole store, and a new leader repeats the unverified round.
-"""
-READING_FACTOR: Final = 2
-"""Such a round also lasts this many times as long as the last verification. Beside clients, a verification can take
-longer than reading a quarter again, which is all that it may save.
-"""
 
 
 class Unverified(msgspec.Struct, frozen=True):
@@ -78,14 +69,12 @@ class CopiedKeys(msgspec.Struct, frozen=True):
             return replace(after, verified_to=self.position, verified_runs=self.runs)
         return after
 
-    def has_full_round(self, unverified: Unverified, partition_items: int, *, has_read_long: bool) -> bool:
+    def has_full_round(self, unverified: Unverified, partition_items: int) -> bool:
         """Return whether to have these items verified before the partition's others are read.
 
         Their share is not taken in bytes, because the rows of small items add up to many times a partition's size.
         """
-        runs = unverified.size // manifests.RUN_BYTES
-        rounds = max(self.rounds, LARGE_ROUNDS) if has_read_long and runs >= ROUND_RUNS else self.rounds
-        return runs > 0 and unverified.items > partition_items / rounds
+        return unverified.size >= manifests.RUN_BYTES and unverified.items > partition_items / self.rounds
 
 
 class PartCopy:
@@ -103,7 +92,6 @@ class PartCopy:
         """Whether the last step has left a verification open at the leader."""
         self._table = table
         self._context = context
-        self._reading_left_s = 0.0  # until a large partition's next verification is worth its time
 
     @property
     def is_read(self) -> bool:
@@ -140,7 +128,7 @@ class PartCopy:
             unverified = unverified or Unverified(source, start)
             if unverified.source != source:  # a split, a new leader or another file
                 self.progress = self.progress.advanced(start, len(self.runs), unverified).gone_back()
-                self.is_verifying, self._reading_left_s = False, 0.0
+                self.is_verifying = False
                 del self.runs[self.progress.runs :]  # the sweep deletes their objects
                 return False
             self.is_verifying = found.verifying
@@ -157,17 +145,15 @@ class PartCopy:
                     await context.pace_backup(len(found.rows), busy=found.busy, node=node)
                 self.seen[KeyRange(page.partition.low, page.partition.high)] = found.position
                 start = page.rest.low if page.rest else ALL_KEYS.high
+                if found.source == CHECKED:
+                    unverified = None
+                    continue
                 size, items = unverified.size + len(found.rows), unverified.items + row_count(found.rows)
                 unverified = replace(unverified, size=size, items=items)
-                self._reading_left_s = max(0.0, self._reading_left_s - (context.clock.boottime() - began_at))
-                has_read_long = not self._reading_left_s
-                has_full_round = self.progress.has_full_round(unverified, reply.items, has_read_long=has_read_long)
-                if start >= page.partition.high or has_full_round:
+                if start >= page.partition.high or self.progress.has_full_round(unverified, reply.items):
                     unverified = replace(unverified, is_due=True)
                     if builder.raw_size and page.partition.high >= self.high:
                         break  # if the upload fails, no verification stays open
-            if verifies:
-                self._reading_left_s += READING_FACTOR * (context.clock.boottime() - began_at)
         if builder.raw_size:
             self.runs.append(await upload(builder))
         self.progress = self.progress.advanced(start, len(self.runs), unverified)

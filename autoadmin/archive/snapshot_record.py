@@ -69,7 +69,8 @@ class SnapshotRecord:
             return now.runs > 0
         then = recorded.progress
         has_grown = now.runs - then.runs > then.runs // GROWTH_DIVISOR
-        return has_grown or now.verified_to != then.verified_to or now.rounds != then.rounds
+        has_passed = now.verified_to != then.verified_to and (part.is_read or then.unverified is not None)
+        return has_grown or has_passed or now.rounds != then.rounds
 
     def lacking_bytes(self, part: PartCopy) -> int:
         """Return the size before compression of the part's unrecorded runs, if they are worth recording."""

@@ -14,6 +14,7 @@ from typing import Final
 
 from trizone.cluster.archive.periods import FOREVER
 from trizone.cluster.catalog.recoveries import AHEAD
+from trizone.cluster.requests.sources import CHECKED
 from trizone.cluster.wire import storage_pb2
 from trizone.storagenode.connections.router_connection import Responder
 from trizone.storagenode.core.load_level import NodeJob
@@ -22,15 +23,12 @@ from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.impairment.blame import Blame
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
-from trizone.storagenode.replicas.remote_copies import RemoteCopies
-from trizone.storagenode.replicas.verified_copy import source_of
 from trizone.storagenode.state.changes import archive_reads
 from trizone.storagenode.state.changes.archive_reads import SLICE_BYTES, change_slice, continues, item_slice
 from trizone.storagenode.state.changes.readers import ARCHIVE, ARCHIVE_READER, Reader
 from trizone.storagenode.state.changes.slices import expect_changes, has_change
 from trizone.storagenode.state.commands.indexes import encode_read
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.integrity.verification import STEP_ROWS
 from trizone.storagenode.storage.paging.lookups import RowRange
 from trizone.storagenode.storage.paging.probe import RowProbe
 
@@ -39,8 +37,6 @@ STALLED_S: Final = 30.0
 MEASURED_ROWS: Final = 1_000
 MEASURED_BYTES: Final = 1 << 20
 CHECKPOINT_S: Final = 1.0
-COPY_IDLE_S: Final = 3600.0
-"""A copy counts as abandoned after this time. It is long, because the archiver takes all its tables in turns."""
 
 _log = logging.getLogger(__name__)
 
@@ -52,7 +48,6 @@ class ArchiveFeeds:
         self.loop = loop
         self.clock = parts.clock
         self.backlogs: dict[Feed, int] = {}  # the bytes of each stalled feed
-        self.copies = RemoteCopies(parts.clock, COPY_IDLE_S)
         self._settings = parts.settings
         self._blame = blame
         self._share = parts.level.shares[NodeJob.BACKGROUND_REQUESTS]
@@ -60,11 +55,10 @@ class ArchiveFeeds:
         loop.register(ARCHIVE, Consumer(lambda hosted, reader: ArchiveFeed(self, hosted, reader), CHECKPOINT_S))
 
     def handle(self, hosted: HostedReplica, request: storage_pb2.ArchiveRead, responder: Responder) -> None:
-        """Answer as the leader, so that the reply covers every acknowledged write. Raises CorruptItem.
+        """Answer as the leader, so that the reply covers every acknowledged write. Raises CorruptItem, StoreBroken.
 
-        A request asks for a slice of items, a step of verification, a slice of changes, or just the applied position.
-        A damaged store can hide items, so it is verified after they are read. The archiver checks that both
-        replies have the same source.
+        A request asks for a slice of items, a slice of changes, or just the applied position. One for a verification
+        passes at once, since every read is checked (`trizone/cluster/requests/sources.py`).
         """
         feed = self.loop.feed(hosted, ARCHIVE_READER) if hosted.may_begin_read() else None
         if not isinstance(feed, ArchiveFeed):
@@ -73,12 +67,10 @@ class ArchiveFeeds:
         applied = hosted.partition.applied
         if request.items_from:
             rows = item_slice(hosted.store, request.items_from, self._step(archive_reads.SLICE_ITEMS))
-            rows.busy, rows.source = self._level.slows(NodeJob.BACKUPS), source_of(hosted)
+            rows.busy, rows.source = self._level.slows(NodeJob.BACKUPS), CHECKED
             rows.position = applied.position
-            self.copies.use(hosted).note_read()
         elif request.verify:
-            rows = storage_pb2.ArchiveRows(busy=self._level.slows(NodeJob.BACKUPS), source=source_of(hosted))
-            rows.verifying = not self.copies.use(hosted).step(self._step(STEP_ROWS))
+            rows = storage_pb2.ArchiveRows(source=CHECKED)
         else:
             rows = feed.read(request) if request.changes else storage_pb2.ArchiveRows(position=applied.position)
         rows.epoch, rows.sealed_at = applied.epoch, hosted.partition.readers.span.end
@@ -93,8 +85,6 @@ class ArchiveFeeds:
         if request.items_from:
             items, reads_around = self._step(archive_reads.SLICE_ITEMS), self._may_read_around(hosted)
             probe.expect_items(request.items_from, items, SLICE_BYTES, reads_around=reads_around)
-        elif request.verify:
-            self.copies.peek(hosted).expect_step(self._step(STEP_ROWS), probe)
         elif request.changes:
             expect_changes(request.after, probe)
 
@@ -186,7 +176,7 @@ class ArchiveFeed(Feed):
         position, since = self._awaited
         if position <= self.confirmed:
             self._awaited = (applied, now)
-            self._forget_backlog()
+            self.close()
         elif now - since > STALLED_S:
             if not has_change(hosted.store, self.confirmed, position):
                 self._awaited = (applied, now)
@@ -217,10 +207,6 @@ class ArchiveFeed(Feed):
         measured.append((last, size))
 
     def close(self) -> None:
-        """Forget the backlog's size, and the reads of a snapshot that can no longer be finished here."""
-        self._feeds.copies.forget(self.hosted)
-        self._forget_backlog()
-
-    def _forget_backlog(self) -> None:
+        """Forget the backlog's size."""
         self._measured.clear()
         self._feeds.backlogs.pop(self, None)

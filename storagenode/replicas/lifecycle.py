@@ -66,7 +66,7 @@ class StoreLifecycle:
         self.has_failed_sync = False
         """Whether the store was closed after a failed sync. The node stops, and its next start rebuilds the store."""
         self.unverified_copies: WeakSet[object] = WeakSet()
-        """Jobs that have read the store and have yet to verify it. Until then, no compaction may replace its file."""
+        """Transfers that read the store's file, or have yet to verify it. Until then, no compaction may replace it."""
         self.store_state = StoreState()
         self.turn = asyncio.Lock()
         """Held for `replacing_store`."""

@@ -4,8 +4,9 @@ The checkpoint has a constant size. It names the last file's receipt, a temporar
 entry and names the receipt before it. Data files have random names, so a replaced worker cannot overwrite one.
 Only a worker that resumes reads from the bucket. If it may not, it starts over.
 
-A live table's pages are verified only some time after they were read. If that fails, the writer goes back to the last
-file that ended with a verified page. The later files are then in no chain of receipts, and are deleted at the end.
+The pages of a node of release 0.7.0 are verified only some time after they were read. If that fails, the writer goes
+back to the last file that ended with a verified page. The later files are then in no chain of receipts, and are deleted
+at the end.
 """
 
 import asyncio
@@ -148,7 +149,7 @@ class ExportWriter:
     async def _write_pages(self, source: RecordSource, *, has_gone_back: bool) -> ExportState:
         """Try to write all remaining data files. Raises RecordsLostError.
 
-        A file also ends early at a verified page, if going back would otherwise lose whole files or has happened.
+        A file also ends early at a verified page, if going back would otherwise lose whole files, or could happen again.
         """
         file, state = _OpenFile(self._export), self._checkpoint.ahead or self._checkpoint
         size_before = state.size
@@ -156,7 +157,8 @@ class ExportWriter:
             async for page in pages:
                 if state.source not in (b"", page.source):
                     raise RecordsLostError
-                ends_early = not state.source and (has_gone_back or self._checkpoint.ahead is not None)
+                may_go_back_again = has_gone_back and not page.is_verified
+                ends_early = not state.source and (may_go_back_again or self._checkpoint.ahead is not None)
                 if file.length >= FILE_BYTES or state.size - size_before >= READ_FILES * FILE_BYTES or ends_early:
                     state = await self._finish(file, state)
                     file, size_before = _OpenFile(self._export), state.size

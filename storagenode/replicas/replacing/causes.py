@@ -43,7 +43,7 @@ class Resumption(Enum):
     SAME_ROWS = auto()
     """The rows are the same, so the replica just goes on.
 
-    A backfill or backup that read the old file would not notice either, so there is no swap until it has verified it.
+    A transfer of the old file would not notice either, so there is no swap until it has ended.
     """
     NEW_MACHINE = auto()
     """It gets a new state machine, because it has other rows at the same log position."""

@@ -148,8 +148,7 @@ def has_room(space: DiskSpace, cause: Cause, size: int) -> bool:
 def _is_wanted(hosted: HostedReplica, replacement: Replacement) -> bool:
     """Return whether the replacement may go on.
 
-    `unverified_copies` are jobs that have read the store and will check it for damage. After a silent swap they would
-    check the new file instead.
+    `unverified_copies` are transfers that need the store's present file. After a silent swap they would find another.
     """
     would_hide_damage = (
         RULES[replacement.cause].resumption is Resumption.SAME_ROWS and hosted.lifecycle.unverified_copies

@@ -71,8 +71,6 @@ async def read_page(
             continue
         if reply.HasField("failure"):
             raise error_of(reply.failure)
-        if reply.query.verifying:  # no page yet, so all keys are still to be read
-            return RangePage(reply, partition, keys)
         last = _last_key(reply)
         if reverse:
             return RangePage(reply, partition, _unless_empty(KeyRange(keys.low, last or part.low)))
