@@ -14,13 +14,13 @@ from tests.support.damage import pages
 from tests.support.damage.stores import OLDER, WRITES, batch_at
 from tests.support.damage.transfers import received
 from tests.support.tiers import tiered
+from tests.support.walks import take_step
 from trizone.cluster.lmdb.structure import READ_BYTES, structural_damage
 from trizone.cluster.runtime.local_disk import LocalFile
 from trizone.cluster.system.page_cache import cached_file_class
 from trizone.dynamo import codec
 from trizone.storagenode.core.store_errors import ReadInterrupted
 from trizone.storagenode.storage.integrity import file_walk
-from trizone.storagenode.storage.integrity.verification import Verification
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.row_sums import ALL
 from trizone.storagenode.storage.store import Applied, WriteBatch
@@ -198,7 +198,7 @@ def test_the_rows_of_a_scattered_file_without_free_pages_are_verified_in_one_pas
     with closing(LmdbStore(str(tmp_path), 1, 1)) as store:
         for _ in range(150):
             write(store, {random.randbytes(8): random.randbytes(900) for _ in range(20)})
-        verification = Verification(store)
-        while not verification.step(48):
-            stages.append(verification.walk.stage.name)
+        walk = store.begin_walk()
+        while not take_step(store, walk, 48):
+            stages.append(walk.stage.name)
     assert [stage for stage, _ in groupby(stages)] == ["PLAN", "SWEEP", "GAPS"]

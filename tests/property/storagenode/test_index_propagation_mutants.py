@@ -13,7 +13,6 @@ from tests.support.mutants.suites import CheapMutantTests
 from tests.support.simulated.virtual_time import in_virtual_time
 from trizone.cluster.wire import storage_pb2
 from trizone.storagenode.feeds import index_feed, propagation
-from trizone.storagenode.feeds.backfill import Backfill
 from trizone.storagenode.feeds.index_feed import FedBatch, FedRow, IndexFeed
 from trizone.storagenode.feeds.parent_wait import ParentWait
 from trizone.storagenode.state import index_rows
@@ -165,9 +164,7 @@ def drop_queues_of_a_split_partition(self: IndexFeed, partitions: set[int], _rou
 
 
 def _run_splits(seed: int, _: None) -> None:
-    # An older leader records steps that are not confirmed yet, so the children do not repeat them.
-    older_leader = replaced(Backfill, "step", lambda self, fill, _: self._feed.fill_step(fill))
-    with older_leader, pytest.MonkeyPatch.context() as patch:
+    with pytest.MonkeyPatch.context() as patch:
         assert split_world(seed, patch).is_right(), DIFFERS
 
 

@@ -33,7 +33,6 @@ from trizone.replication.messages import Entry
 from trizone.storagenode.feeds import index_feed, propagation
 from trizone.storagenode.feeds.propagation import Propagation
 from trizone.storagenode.feeds.reader_loop import ReaderLoop
-from trizone.storagenode.replicas import verified_copy
 from trizone.storagenode.state.changes import slices as change_slices
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.writes.decisions import Propose
@@ -423,7 +422,6 @@ def shrink_limits(patch: pytest.MonkeyPatch, dice: Random) -> None:
     patch.setattr(index_feed, "WAITING_ROWS_MAX", 3 * request_rows)
     patch.setattr(change_slices, "SLICE_ITEMS", dice.randint(1, 6))
     patch.setattr(propagation, "TOUCHED_ROWS", 2)
-    patch.setattr(verified_copy, "ROUND_ITEMS_MIN", 3)
     patch.setattr(propagation, "CHECKPOINT_ITEMS", 4)
 
 

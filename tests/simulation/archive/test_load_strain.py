@@ -1,7 +1,6 @@
 """Loads whose indexes lag, whose tables are written all the time, or whose targets are deleted."""
 
 import asyncio
-import gc
 from contextlib import contextmanager
 from unittest.mock import patch
 
@@ -15,9 +14,8 @@ from tests.support.samples.grouped_table import index_request
 from tests.support.waiting import until
 from trizone.cluster.blocks.loader import BlockLoader
 from trizone.router.apis.dynamodb import delete_table
-from trizone.storagenode.feeds.block_fill import STAGES, BlockFill
+from trizone.storagenode.feeds.block_fill import BlockFill
 from trizone.storagenode.feeds.propagation import IndexSender
-from trizone.storagenode.upkeep.load_checks import LoadChecks
 
 pytestmark = pytest.mark.extended
 
@@ -68,16 +66,16 @@ def stalled_indexes_of_the_copy():
 
 @pytest.mark.rotating_repeats
 @pytest.mark.parametrize("kind", ["import", "restore"])
-def test_a_loaded_table_opens_only_once_its_index_is_complete_and_verified(kind):
+def test_a_loaded_table_opens_only_once_its_index_is_complete(kind):
     async def story(ward):
         with stalled_indexes_of_the_copy(), patch("trizone.router.jobs.new_table.INDEX_LAG_BYTES", 1 << 20):
             await start_indexed_copy(ward, kind)
-            before = sum(node.assembly.load_checks.verified for node in nodes(ward))
             await asyncio.sleep(4)
             assert (await call(ward, "DescribeTable", {"TableName": "copy"}))["Table"]["TableStatus"] == "CREATING"
         await await_jobs(ward)
+        for hosted in replicas(ward):
+            hosted.applying.flush()  # as a read would, since the checker looks at the stores
         assert not any(wrong_indexes(ward.cluster))
-        assert sum(node.assembly.load_checks.verified for node in nodes(ward)) - before == 6
 
     run(story, partitions=1)
 
@@ -101,10 +99,9 @@ def test_a_load_does_not_pile_up_changes_for_an_index_that_lags(kind):
         run(story, partitions=1)
 
 
-@pytest.mark.parametrize("step", [(BlockLoader, "_send"), (LoadChecks, "_check")], ids=["loading", "verifying"])
-def test_deleting_the_table_cancels_its_import(step):
+def test_deleting_the_table_cancels_its_import():
     async def story(ward):
-        with delayed(*step, 2) as begun:
+        with delayed(BlockLoader, "_send", 2) as begun:
             await start_import(ward)
             assert await until(lambda: begun, 10)
             await call(ward, "DeleteTable", {"TableName": "copy"})
@@ -117,13 +114,14 @@ def test_deleting_the_table_cancels_its_import(step):
 @pytest.mark.rotating_repeats
 @pytest.mark.parametrize("step", ["_send", "raise_fence"])
 @pytest.mark.parametrize("deleted", ["index", "table"])
-def test_a_backfill_whose_target_is_deleted_holds_up_no_compaction(deleted, step):
+def test_a_backfill_whose_target_is_deleted_ends(deleted, step):
     async def story(ward):
         await fill(ward)
         with delayed(BlockLoader, step, 2) as begun:
             await call(ward, "UpdateTable", index_request(TABLE, "copy"))
             assert await until(lambda: begun, 10)
-            sources = [hosted for hosted in replicas(ward) if hosted.lifecycle.unverified_copies]
+            feeds = [feed for node in nodes(ward) for feed in node.feeds.loop.feeds()]
+            (task,) = [feed.blocks._task for feed in feeds]
             if deleted == "index":
                 updates = [{"Delete": {"IndexName": "copy"}}]
                 await call(ward, "UpdateTable", {"TableName": TABLE, "GlobalSecondaryIndexUpdates": updates})
@@ -131,29 +129,26 @@ def test_a_backfill_whose_target_is_deleted_holds_up_no_compaction(deleted, step
                 with patch.object(delete_table, "check_global_indexes_built"):  # as for `trizone table delete`
                     await call(ward, "DeleteTable", {"TableName": TABLE})
             await asyncio.sleep(8)
-        assert [len(hosted.lifecycle.unverified_copies) for hosted in sources] == [0]
+        assert task.done()
 
-    gc.disable()  # a node's oldest objects may wait for days until they are collected
-    try:
-        run(story, partitions=1)
-    finally:
-        gc.enable()
+    run(story, partitions=1)
 
 
-def test_writes_that_cut_rounds_short_cause_no_further_walks_over_the_store():
+def test_each_round_that_writes_cut_short_begins_at_the_logged_progress():
+    async def load(blocks, opened_at, real=BlockFill._load):
+        logged.append((blocks._fill().through, blocks.through))
+        return await real(blocks, opened_at)
+
     async def story(ward):
         await fill(ward)
         await call(ward, "UpdateTable", index_request(TABLE, "copy"))
         await await_jobs(ward)
         assert not any(wrong_indexes(ward.cluster))
 
-    with (
-        patch("trizone.storagenode.feeds.block_fill.HELD_ENTRIES_MAX", 0),
-        delayed(BlockFill, "_load", 0) as rounds,
-        delayed(BlockFill, "_verify", 0) as walks,
-    ):
+    logged = []
+    with patch("trizone.storagenode.feeds.block_fill.HELD_ENTRIES_MAX", 0), patch.object(BlockFill, "_load", load):
         run(story, partitions=1)
-    assert (len(rounds) > 10, len(walks)) == (True, STAGES)
+    assert len({through for through, start in logged if through == start}) == len(logged) > 10
 
 
 def test_a_job_names_the_index_that_it_waits_for():
@@ -168,20 +163,3 @@ def test_a_job_names_the_index_that_it_waits_for():
         assert notes() == [""]
 
     run(story, partitions=1)
-
-
-def test_a_backfill_whose_index_lags_holds_up_no_compaction():
-    async def story(ward):
-        await fill(ward)
-        with delayed(BlockLoader, "_send", 1) as begun, patch.object(IndexSender, "send"):
-            await call(ward, "UpdateTable", index_request(TABLE, "copy"))
-            assert await until(lambda: begun, 10)
-            (source,) = [hosted for hosted in replicas(ward) if hosted.lifecycle.unverified_copies]
-            await call(ward, "PutItem", {"TableName": TABLE, "Item": {"id": {"S": "new"}, "group": {"S": "g"}}})
-            assert await until(lambda: not source.lifecycle.unverified_copies, 10)
-            assert any(unfinished_indexes(ward.cluster))
-        await await_jobs(ward)
-        assert not any(wrong_indexes(ward.cluster))
-
-    with patch.multiple("trizone.storagenode.feeds.block_fill", HELD_ENTRIES_MAX=0, STAGE_WAIT_MAX_S=2):
-        run(story, partitions=1)

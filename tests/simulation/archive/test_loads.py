@@ -1,16 +1,18 @@
 """Imports, restores and backfills with sorted blocks."""
 
 import asyncio
-from functools import partial
+from collections import Counter
+from contextlib import nullcontext
 from unittest.mock import patch
 
 import pytest
 
-from tests.simulation.archive.load_steps import COUNT, back_up, call, fill, nodes, running_jobs, start_import
+from tests.simulation.archive.load_steps import COUNT, back_up, call, fill, running_jobs, start_import
 from tests.simulation.checkers.global_indexes import unfinished_indexes, wrong_indexes
 from tests.simulation.faults.sickness import busiest, slow_disk
+from tests.simulation.harness.old_sources import old_sources
 from tests.simulation.harness.seeds import for_seed, fresh_seeds
-from tests.simulation.harness.stores import damage_row
+from tests.simulation.harness.stores import drop_from_leaf, first_item_keys
 from tests.simulation.scenarios.loads import draw_loads, run_loads, small_blocks
 from tests.simulation.sick.stories import TABLE, run
 from tests.support.mutants.patches import nothing_async, replaced
@@ -19,10 +21,8 @@ from tests.support.mutants.suites import MutantTests
 from tests.support.samples.grouped_table import index_request
 from tests.support.tiers import tiered
 from tests.support.waiting import until
+from trizone.autoadmin.archive import snapshot_part
 from trizone.cluster.blocks.loader import BlockLoader
-from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.integrity.verification import Verification
-from trizone.storagenode.upkeep.load_checks import LoadChecks
 
 
 @pytest.mark.parametrize("seed", tiered(extended=fresh_seeds(1), slow=range(1, 9), soak=range(9, 201)))
@@ -55,26 +55,22 @@ async def load(ward, kind):
 
 @pytest.mark.rotating_repeats
 @pytest.mark.parametrize("kind", tiered(["import"], extended=["restore", "index"]))
-def test_a_store_that_loses_a_loaded_row_is_noticed_before_it_serves(kind):
-    check, harmed = LoadChecks._check, []
-
-    async def check_after_a_loss(checks, hosted):
-        if not harmed and hosted.replica.role == "follower":
-            hosted.applying.flush()
-            key, _ = next(hosted.store.scan(b"", b""))
-            damage_row(hosted.store, layout.ITEM + key, None)
-            harmed.append(hosted)
-        await check(checks, hosted)
-        assert hosted not in harmed or not hosted.health.serves
-
+def test_a_store_that_loses_a_loaded_row_gives_no_wrong_answer(kind):
     async def story(ward):
         copy = await load(ward, kind)
-        assert (len(harmed), sum(node.assembly.load_checks.verified for node in nodes(ward))) == (1, 2)
-        assert [(await call(ward, "Scan", copy))["Count"] for _ in range(6)] == [COUNT] * 6
         await ward.settle()
+        table = ward.cluster.auto_admin.service.topology.table_named(copy["TableName"])
+        table_id = table.global_indexes[0].table if kind == "index" else table.id
+        replicas = (hosted for member in ward.cluster.nodes for hosted in member.hosted_all())
+        (harmed,) = (hosted for hosted in replicas if hosted.table_id == table_id and hosted.serving)
+        harmed.applying.flush()
+        drop_from_leaf(harmed.store, *first_item_keys(harmed.store, 1))
+        assert [(await call(ward, "Scan", copy))["Count"] for _ in range(12)] == [COUNT] * 12
+        await ward.settle()
+        assert len(list(harmed.store.scan(b"", b""))) == COUNT
         assert not any(wrong_indexes(ward.cluster))
 
-    with small_blocks(), patch.object(LoadChecks, "_check", check_after_a_loss):
+    with small_blocks():
         run(story, partitions=1)
 
 
@@ -84,31 +80,21 @@ def test_a_load_finishes_with_a_zone_down(kind):
         await ward.cluster.nodes[1].crash(power_lost=True)
         await asyncio.sleep(3)
         assert (await call(ward, "Scan", await load(ward, kind)))["Count"] == COUNT
-        assert sum(node.assembly.load_checks.verified for node in nodes(ward)) == 2
 
     with small_blocks():
         run(story, partitions=1)
 
 
-@pytest.mark.extended
-def test_a_store_is_verified_only_once_it_has_applied_the_last_block():
-    check, counts = LoadChecks._check, []
-
-    async def counted_check(checks, hosted):
-        await check(checks, hosted)
-        counts.append(hosted.store.applied().items)
-
-    with small_blocks(), patch.object(LoadChecks, "_check", counted_check):
-        run(partial(load, kind="restore"), partitions=1)
-    assert counts == [COUNT] * 3
-
-
-def test_a_backup_verifies_each_store_once():
+@pytest.mark.parametrize(("is_upgraded", "walks"), [(False, 2), (True, 0)])
+def test_a_backup_asks_only_old_nodes_to_verify_each_store_once(is_upgraded, walks):
     async def story(ward):
         await fill(ward)
-        with patch.object(Verification, "__init__", autospec=True, side_effect=Verification.__init__) as begun:
+        with (
+            nullcontext() if is_upgraded else old_sources(),
+            patch.object(snapshot_part, "read_items", side_effect=snapshot_part.read_items) as read_items,
+        ):
             await back_up(ward)
-        assert begun.call_count == 2
+        assert Counter(each.kwargs["verifies"] for each in read_items.call_args_list)[True] == walks
 
     with (
         patch("trizone.cluster.archive.manifest.RUN_BYTES", 200),

@@ -20,8 +20,8 @@ from tests.simulation.archive.snapshots import (
     traffic_of,
 )
 from tests.simulation.archive.stories import Disk, folder_of, problems, run
-from tests.simulation.checkers.restores import recovery_request
 from tests.simulation.cold.pages import Coldness, cold_pages
+from tests.simulation.harness.old_sources import OldSources, old_sources
 from tests.simulation.scenarios.histories import TABLE
 from tests.support.simulated.process import current_process
 from tests.support.waiting import until
@@ -29,8 +29,6 @@ from trizone.autoadmin.archive import context, node_turns
 from trizone.cluster.runtime.pace import BUSY_RATE
 from trizone.dynamo.errors import unavailable
 from trizone.storagenode.core.load_level import LoadGauge, NodeJob
-from trizone.storagenode.feeds import archive_feed
-from trizone.storagenode.replicas.verified_copy import VerifiedCopy
 from trizone.storagenode.state.changes import archive_reads
 
 pytestmark = pytest.mark.extended
@@ -181,44 +179,24 @@ def test_a_small_table_has_one_run_however_many_partitions():
     run(story, partitions=8)
 
 
-def test_a_long_verification_ends_although_changes_are_confirmed_meanwhile(monkeypatch):
-    monkeypatch.setattr(archive_feed, "STEP_ROWS", 4)
-
-    async def story(copy, _):
-        await fill(copy)
-        with traffic_of(copy) as traffic:
-            await copy.call("UpdateContinuousBackups", **recovery_request(TABLE))
-            assert await traffic.passes(ITEMS - 20)
-
-            async def is_finished():
-                await copy.write()
-                return archiver_of(copy).manifest.is_current
-
-            assert await until(is_finished, 120, 0.5)
-
-    run(story, partitions=1)
-
-
 @pytest.mark.parametrize(
     ("tables", "archive"), [(10, "ample"), (10, "reserve"), pytest.param(300, "ample", marks=pytest.mark.slow)]
 )
-def test_a_node_has_few_verifications_open_however_many_tables_wait(tables, archive, monkeypatch):
+def test_an_old_node_has_few_verifications_open_however_many_tables_wait(tables, archive):
     """With 5 items a partition fills most of a run, so its verification is due while that is not uploaded yet."""
-    counts, nodes, step = set(), {}, VerifiedCopy.step
+    counts, nodes = set(), {}
 
-    def counted_step(verified, rows):
-        nodes[verified] = current_process().name
-        has_passed = step(verified, rows)
-        counts.update(Counter(node for each, node in nodes.items() if each.is_verifying).values())
+    def counted_step(old, hosted, step=OldSources.take_step):
+        nodes[hosted] = current_process().name
+        has_passed = step(old, hosted)
+        counts.update(Counter(nodes[each] for each in old.under_way).values())
         return has_passed
-
-    monkeypatch.setattr(archive_feed, "STEP_ROWS", 2)
 
     async def story(copy, _):
         names = [f"table-{number}" for number in range(tables)]
         for name in names:
             await add_table(copy, name, 5)
-        with traffic_of(copy, read_s=0.02, store_s=0) as traffic, patch.object(VerifiedCopy, "step", counted_step):
+        with traffic_of(copy, read_s=0.02, store_s=0) as traffic, patch.object(OldSources, "take_step", counted_step):
             may_read = asyncio.Event()
             traffic.before_read = lambda _: may_read.wait()
             backups = [await begin_backup(copy, name) for name in names]
@@ -228,5 +206,6 @@ def test_a_node_has_few_verifications_open_however_many_tables_wait(tables, arch
             disk.state = "ample"
             assert await until(lambda: all(is_available(copy, key) for key, _ in backups), 300, 0.5)
 
-    run(story, partitions=1)
+    with old_sources(steps=4):
+        run(story, partitions=1)
     assert max(counts) <= node_turns.PER_NODE

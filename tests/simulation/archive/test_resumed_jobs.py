@@ -30,7 +30,6 @@ from trizone.formats import export_writer, json_rows
 from trizone.operator_tools.backup import backup, restore
 from trizone.operator_tools.backup.listing import RestoreListing
 from trizone.router.transfers import object_rows
-from trizone.storagenode.replicas.verified_copy import VerifiedCopy
 from trizone.toolkit.terminal.progress import NO_STATUS
 
 COUNT = 1_000
@@ -42,7 +41,6 @@ SMALL = {
     "cluster.archive.history.RANGE_BYTES": 4_000,
     "cluster.archive.history.PAGE_ROWS": 5,
     "cluster.blocks.loader.BLOCK_ROWS": 5,
-    "cluster.blocks.store_checks.CHECKED_BYTES_MIN": 0,
     "formats.export_writer.FILE_BYTES": 2_000,
     "router.jobs.table_scan.PAGE_ROWS": 5,
     "router.transfers.file_load.BATCH_ROWS": 5,
@@ -292,21 +290,6 @@ def test_the_commands_show_their_progress_and_a_killed_restore_goes_on():
         assert (await world.items("items"), world.work["rows stored"]) == (ITEMS, pytest.approx(1))
 
     run(story)
-
-
-@pytest.mark.extended
-def test_a_load_that_resumes_has_no_store_verified_twice():
-    async def story(world):
-        world.count(VerifiedCopy, "verify", "verified", lambda *_: 1 / 24, is_slow=True)
-        world.bucket.objects["one"] = FILES["CSV"]
-        source = {"S3BucketSource": {"S3Bucket": "bucket"}, "InputFormat": "CSV"}
-        await world.call("ImportTable", ClientToken="import", **source, TableCreationParameters=table_request("copy"))
-        assert await until(lambda: world.job.note == "verifying the table: 12 of 24 replicas", JOB_S, 0.2), world.job
-        await world.restart("router")
-        assert await until(lambda: not world.job.running, JOB_S, 0.2), world.job
-        assert (world.job.state, world.job.note, world.work["verified"]) == ("COMPLETED", "", pytest.approx(1))
-
-    run(story, partitions=8)
 
 
 @pytest.mark.extended

@@ -1,6 +1,7 @@
 """A snapshot goes on where it was after a restart of any process, unless its work can no longer be trusted."""
 
 import asyncio
+from contextlib import nullcontext
 from random import Random
 from unittest.mock import patch
 
@@ -19,6 +20,7 @@ from tests.simulation.archive.snapshots import (
 from tests.simulation.archive.stories import advance, folder_of, problems, run
 from tests.simulation.checkers.restores import recovery_request
 from tests.simulation.harness.noticed import logged_errors
+from tests.simulation.harness.old_sources import old_sources
 from tests.simulation.scenarios.histories import TABLE, ClusterCopy
 from tests.support.tiers import tiered
 from tests.support.waiting import until
@@ -97,9 +99,7 @@ def test_the_snapshot_of_a_recovery_window_resumes_and_counts_its_earlier_items(
 
 @pytest.mark.rotating_repeats
 @pytest.mark.parametrize("event", ["kill", "hand-over", "split", "split and failover", "restart of all"])
-def test_a_large_partition_loses_only_its_unverified_round(event, monkeypatch):
-    monkeypatch.setattr(snapshot_part, "ROUND_RUNS", 4)
-
+def test_a_large_partition_keeps_its_progress(event):
     async def story(copy, _):
         await fill(copy)
         with traffic_of(copy) as traffic:
@@ -119,38 +119,14 @@ def test_a_large_partition_loses_only_its_unverified_round(event, monkeypatch):
                 assert await traffic.passes(ITEMS // 10)
                 await fail_over(copy)
             await assert_finishes(copy, backup)
-        assert 1.05 * len(copy.items) < traffic.uploaded < 1.3 * len(copy.items)
-
-    run(story, partitions=1)
-
-
-@pytest.mark.rotating_repeats
-@pytest.mark.parametrize(("verifying_s", "verifications"), [(30, 2), (0, 4)])
-def test_a_large_partition_is_verified_less_often_where_that_takes_long(verifying_s, verifications, monkeypatch):
-    monkeypatch.setattr(snapshot_part, "ROUND_RUNS", 4)
-    passed = []
-
-    async def read_items(*arguments, verifies, real=snapshot_part.read_items):
-        page = await real(*arguments, verifies=verifies)
-        if verifies and not page.reply.statistics.archive.verifying:
-            await asyncio.sleep(verifying_s)
-            passed.append(page)
-        else:
-            await asyncio.sleep(0 if verifies else 0.1)
-        return page
-
-    async def story(copy, _):
-        await fill(copy)
-        with patch.object(snapshot_part, "read_items", read_items):
-            await assert_finishes(copy, await begin_backup(copy))
-        assert len(passed) == verifications
+        assert traffic.uploaded < 1.1 * len(copy.items)
 
     run(story, partitions=1)
 
 
 @pytest.mark.rotating_repeats
 @pytest.mark.parametrize("request_s", [0.02, 0.001])
-def test_a_busy_nodes_verification_waits_for_the_rate_limit_only_if_its_steps_are_quicker(request_s):
+def test_a_busy_old_nodes_verification_waits_for_the_rate_limit_only_if_its_steps_are_quicker(request_s):
     asked_at, limit_s = [], snapshot_part.VERIFY_STEP_BYTES / (8 << 20)
 
     async def read_items(*arguments, verifies, real=snapshot_part.read_items):
@@ -170,11 +146,12 @@ def test_a_busy_nodes_verification_waits_for_the_rate_limit_only_if_its_steps_ar
         assert (asked_at[-1] - asked_at[0]) / 49 == pytest.approx(max(request_s, limit_s), rel=0.05)
 
     pages = []
-    run(story, partitions=1)
+    with old_sources():
+        run(story, partitions=1)
 
 
 @pytest.mark.rotating
-def test_a_resumed_part_gives_up_the_items_of_a_source_that_is_gone():
+def test_a_resumed_part_gives_up_the_items_of_an_old_source_that_is_gone():
     async def story(copy, _):
         with traffic_of(copy) as traffic:
             backup = await half_done(copy, traffic)
@@ -184,7 +161,8 @@ def test_a_resumed_part_gives_up_the_items_of_a_source_that_is_gone():
             await assert_finishes(copy, backup)
         assert not {run.name for run in await runs_of_snapshot(copy)}.intersection(unverified)
 
-    run(story, partitions=1)
+    with old_sources():
+        run(story, partitions=1)
 
 
 @pytest.mark.rotating
@@ -351,9 +329,9 @@ def test_the_other_partitions_are_recorded_and_resumed_while_one_fails():
 
 
 @pytest.mark.parametrize("seed", tiered(extended=[1, 2], slow=range(3, 8), soak=range(8, 120)))
-def test_a_snapshot_is_exact_after_any_series_of_restarts_and_splits(seed, monkeypatch):
+def test_a_snapshot_is_exact_after_any_series_of_restarts_and_splits(seed):
     dice = Random(seed)
-    monkeypatch.setattr(snapshot_part, "ROUND_RUNS", dice.choice((1, 256)))
+    sources = old_sources if seed % 2 else nullcontext
 
     async def restart_node(copy):
         await dice.choice(copy.cluster.nodes).crash()
@@ -376,4 +354,5 @@ def test_a_snapshot_is_exact_after_any_series_of_restarts_and_splits(seed, monke
             await assert_finishes(copy, backup)
         assert not [each.getMessage() for each in errors if "snapshot" in each.msg or "damaged" in each.msg]
 
-    run(story, partitions=dice.choice((1, 3, 8)), encrypted=dice.random() < 0.3, auto_admins=dice.choice((1, 3)))
+    with sources():
+        run(story, partitions=dice.choice((1, 3, 8)), encrypted=dice.random() < 0.3, auto_admins=dice.choice((1, 3)))

@@ -7,6 +7,7 @@ from pathlib import Path
 from unittest.mock import patch
 
 from tests.support.builders.stores import ScratchStores
+from tests.support.damage.pages import Pages, put_back
 from tests.support.power_cuts import PowerCutDisk
 from tests.support.simulated.loop_guard import note_disk_wait
 from tests.support.stored_rows import overwrite
@@ -91,6 +92,13 @@ def damage_row(store: LmdbStore, key: bytes, value: bytes | None) -> None:
     """Change or delete a row in the store's file, behind the back of its row sum."""
     note_damage(store)
     overwrite(store, key, value)
+
+
+def drop_from_leaf(store: LmdbStore, key: bytes) -> None:
+    """Damage the page with this row in the store's file, so that it no longer lists the row."""
+    path = Path(store._on_disk().path, "data.mdb")
+    note_damage(store)
+    put_back(path, Pages(path.read_bytes()).without_row(key))
 
 
 def first_item_keys(store: LmdbStore, count: int) -> list[bytes]:

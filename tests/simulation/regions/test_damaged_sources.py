@@ -7,17 +7,16 @@ from unittest.mock import patch
 import pytest
 
 from tests.simulation.harness.linked_regions import EAST, TABLE, WEST, run
-from tests.simulation.harness.stores import damage_row
+from tests.simulation.harness.old_sources import hide_from_old_reads, old_sources
+from tests.simulation.harness.stores import drop_from_leaf
 from tests.simulation.regions.strong_restores import begin, recovers, restore, says, split, trimmed, trouble, write
 from tests.simulation.regions.strong_steps import REGIONS, ids, lose
+from tests.support.tiers import tiered
 from tests.support.waiting import until
 from trizone.dynamo.keys import row_key
 from trizone.dynamo.table import KeySchema
 from trizone.replicator.strong import refill
-from trizone.storagenode.connections.router_connection import Responder
-from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.integrity.verification import Verification
 
 
 def key_of(name):
@@ -35,10 +34,10 @@ def leader_in(regions, region):
     return leader
 
 
-def hide_an_item(regions, region, name):
-    """Take an item from the leader's store, behind the back of its row sum."""
+def hide_an_item(regions, region, name, hide=drop_from_leaf):
+    """Take an item from the leader's store, by default through damage to its page."""
     _, hosted = leader_in(regions, region)
-    damage_row(hosted.store, layout.ITEM + key_of(name), None)
+    hide(hosted.store, layout.ITEM + key_of(name))
 
 
 async def nothing_else_happens(_regions, _region):
@@ -101,15 +100,28 @@ def refill_item_by_item(after_page):
         pytest.param("restored", the_partition_splits, marks=pytest.mark.slow),
     ],
 )
-def test_a_refill_reads_again_what_a_damaged_store_has_sent(damaged, event):
+def test_a_refill_reads_again_what_a_damaged_old_node_has_sent(damaged, event):
     async def after_page(regions, number, donor):
         region, name = (donor, NAMES[2]) if damaged == "donor" else (WEST, NAMES[3])
         if number == 0:
-            hide_an_item(regions, region, name)
+            hide_an_item(regions, region, name, hide_from_old_reads)
         elif number == 4:
             await event(regions, region)
 
+    with old_sources():
+        refill_item_by_item(after_page)
+
+
+@pytest.mark.parametrize("damaged", tiered(extended=["donor"], slow=["restored"]))
+def test_a_refill_goes_on_at_another_replica_if_a_page_is_damaged(damaged):
+    async def after_page(regions, number, donor):
+        numbers.append(number)
+        if number == 0:
+            hide_an_item(regions, *((donor, NAMES[2]) if damaged == "donor" else (WEST, NAMES[3])))
+
+    numbers = []
     refill_item_by_item(after_page)
+    assert len(numbers) == len(NAMES) - 1, "a page was read twice"
 
 
 @pytest.mark.slow
@@ -118,54 +130,30 @@ def test_a_refill_ends_although_no_leader_lasts_for_the_whole_table():
         if number % 4 == 3:
             await the_leader_moves(regions, WEST)
 
-    refill_item_by_item(after_page)
+    with old_sources():
+        refill_item_by_item(after_page)
 
 
 @pytest.mark.slow
-def test_a_refill_waits_for_a_donors_long_verification(monkeypatch):
-    def slow_step(verification, rows, step=Verification.step):
-        now = asyncio.get_running_loop().time()
-        return now >= ends.setdefault(verification, now + 2 * refill.RECHECK_SLICE_S) and step(verification, rows)
-
-    def late_reply(responder, *reply, send=Responder.query):
-        if responder.request.query.is_recheck:
-            asyncio.get_running_loop().call_later(0.05, send, responder, *reply)
-        else:
-            send(responder, *reply)
-
+def test_a_refill_waits_for_an_old_donors_long_verification():
     async def after_page(regions, number, donor):
         if number == 0:
-            hide_an_item(regions, donor, NAMES[2])
+            hide_an_item(regions, donor, NAMES[2], hide_from_old_reads)
 
-    ends = {}
-    monkeypatch.setattr(Verification, "step", slow_step)
-    monkeypatch.setattr(Responder, "query", late_reply)
-    refill_item_by_item(after_page)
+    with old_sources(steps=40, step_s=refill.RECHECK_SLICE_S / 20):
+        refill_item_by_item(after_page)
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("event", [nothing_else_happens, the_leader_moves])
-def test_a_new_region_gets_an_item_that_was_hidden_from_its_backfill(event):
-    def wake_later(loop, hosted, wake=ReaderLoop.wake):
-        asyncio.get_running_loop().call_later(0.05, wake, loop, hosted)  # lets time pass while the test holds up steps
-
+def test_a_new_region_gets_an_item_whose_page_is_damaged():
     async def story(regions):
         await regions.start()
         await regions.create(EAST)
         await write(regions, NAMES)
         await asyncio.sleep(1)
-        _, hosted = leader_in(regions, EAST)
         hide_an_item(regions, EAST, NAMES[2])
-        with (
-            patch.object(Verification, "step", return_value=False) as step,
-            patch.object(ReaderLoop, "wake", wake_later),
-        ):
-            await regions.update_replica(EAST, "Create", WEST)
-            assert await until(lambda: step.called and hosted.lifecycle.unverified_copies, 20, step=0.05)
-            await event(regions, EAST)
-            assert regions.states(EAST)[WEST] == "FILLING"
+        await regions.update_replica(EAST, "Create", WEST)
         assert await until(lambda: regions.states(WEST) == {EAST: "ACTIVE", WEST: "ACTIVE"}, 60, step=0.05)
         assert await ids(regions, WEST) == "".join(sorted(NAMES))
-        assert not hosted.lifecycle.unverified_copies
 
     run(story, EAST, WEST)

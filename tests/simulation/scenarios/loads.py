@@ -34,7 +34,6 @@ SMALL = {
     "cluster.blocks.sorter.RUN_ROWS": 10,
     "cluster.blocks.sorter.RUNS_MAX": 3,
     "cluster.blocks.sorter.CHUNK_ROWS": 3,
-    "cluster.blocks.store_checks.CHECKED_BYTES_MIN": 1,
     "storagenode.feeds.block_fill.ITEMS_MIN": 4,
     "storagenode.feeds.block_fill.READ_ROWS": 4,
     "router.jobs.new_table.INDEX_LAG_BYTES": 1500,

@@ -16,7 +16,6 @@ from tests.support.waiting import until
 from trizone.dynamo.link_states import troubled_links
 from trizone.storagenode.feeds import propagation
 from trizone.storagenode.feeds.parent_wait import ParentWait
-from trizone.storagenode.replicas import verified_copy
 from trizone.storagenode.state.changes import regional_reads
 
 pytestmark = pytest.mark.extended
@@ -219,14 +218,9 @@ def test_a_parent_stays_until_the_index_and_the_region_have_its_changes():
     run_splitting(story, EAST, WEST, **SOON_RETIRED)
 
 
-def has_verified_a_part(table):
+def is_filling(table):
     replicas = (hosted for node in table.regions.clusters[EAST].nodes for hosted in node.hosted_all())
     return any(fill.through and not fill.done for each in replicas for fill in each.partition.readers.fills.values())
-
-
-def is_filling(table):
-    nodes = table.regions.clusters[EAST].nodes
-    return any(any(each.node.feeds.loop.sent(hosted).values()) for each in nodes for hosted in each.hosted_all())
 
 
 @pytest.mark.rotating
@@ -253,17 +247,16 @@ def test_the_backfill_of_an_index_continues_in_the_children(monkeypatch):
 @pytest.mark.rotating
 def test_the_backfill_of_a_region_continues_in_the_children(monkeypatch):
     monkeypatch.setattr(regional_reads, "FILL_ITEMS", 1)
-    monkeypatch.setattr(verified_copy, "ROUND_ITEMS_MIN", 1)
 
     async def story(table):
         await table.create(indexed=False)
         await table.write(ITEMS)
         await table.regions.update_replica(EAST, "Create", WEST)
-        assert await until(lambda: has_verified_a_part(table), step=0.05)
+        assert await until(lambda: is_filling(table), step=0.05)
         with table.region_cut_off(WEST):
             left, _ = await table.split(*table.partitions(), kill=True)
             await table.split(left, kill=True)
-            assert has_verified_a_part(table)
+            assert is_filling(table)
         assert await until(lambda: table.regions.states(EAST)[WEST] == "ACTIVE", step=0.05)
         assert await table.versions(WEST, ConsistentRead=True) == table.newest
 

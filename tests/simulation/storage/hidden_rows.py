@@ -1,19 +1,15 @@
 """A small table, a store that hides one of its rows, and the requests that copy it."""
 
-from contextlib import closing
-from itertools import islice
-
 from tests.simulation.harness.replicas import replica
 from tests.simulation.harness.snapshot_cluster import TABLE
-from trizone.storagenode.storage import layout
+from tests.simulation.harness.stores import drop_from_leaf, first_item_keys
 
 ITEMS = 20
 
 
-def hide_a_row(hosted, kind=layout.ITEM):
-    with closing(hosted.store.rows(kind, layout.prefix_end(kind))) as rows:
-        ((key, _),) = islice(rows, 3, 4)
-    hosted.store._on_disk().write(lambda writing: writing.delete(key), lambda: None)
+def hide_a_row(hosted, hide=drop_from_leaf):
+    """Hide the fourth item, by default through damage to its page."""
+    hide(hosted.store, first_item_keys(hosted.store, 4)[3])
 
 
 async def filled(world, role):

@@ -1,14 +1,15 @@
 """A replica that is not whole is no source: not for reads, backups or new indexes."""
 
 import asyncio
+from functools import partial
 from unittest.mock import patch
 
 import pytest
 
 from tests.simulation.faults.splits import order_split
-from tests.simulation.harness.compactions import prepare_compaction
 from tests.simulation.harness.replicas import checkpointed, follower, leader, replica
 from tests.simulation.harness.snapshot_cluster import TABLE, run
+from tests.simulation.harness.stores import damage_row
 from tests.simulation.storage.hidden_rows import (
     ITEMS,
     add_index,
@@ -23,11 +24,10 @@ from tests.support.mutants.registry import Mutants
 from tests.support.mutants.suites import MutantTests
 from tests.support.waiting import until
 from trizone.storagenode.control.replica_reports import problem_of
-from trizone.storagenode.feeds.reader_loop import ReaderLoop
 from trizone.storagenode.replicas.health import Damage, ReplicaHealth
 from trizone.storagenode.replicas.health_file import HealthFile
 from trizone.storagenode.serving.eventual_reads import EventualReads
-from trizone.storagenode.storage.integrity.verification import Verification
+from trizone.storagenode.storage.integrity.page_table import PageTable
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.upkeep import repair
 
@@ -71,8 +71,9 @@ async def every_expired_item_is_deleted(world):
 
 
 async def a_stranded_replica_that_hides_rows_serves_none(world):
+    """Its pages are valid, as after a fault of the memory, so that only its row sum shows the loss."""
     member, hosted = await filled(world, leader)
-    hide_a_row(hosted)
+    hide_a_row(hosted, partial(damage_row, value=None))
     with patch.multiple(member.node.upkeep.repairs, _rebuild_locally=skip, _hand_over=skip, _ask_peers=skip):
         member.process.call(hosted.events.damaged, hosted, Damage.ROW, "a bit flipped")
         assert await until(lambda: problem_of(hosted) == "stranded", 1)
@@ -125,31 +126,12 @@ async def skip(*_):
     pass
 
 
+UNCHECKED = replaced(PageTable, "require", lambda _table, _number, page: page)
 MUTANTS = Mutants(run)
-MUTANTS.add(
-    "an index is filled without verification",
-    a_new_index_has_every_item,
-    "Count.* == ITEMS",
-    replaced(Verification, "step", lambda *_: True),
-)
-MUTANTS.add(
-    "a backup is taken without verification",
-    a_backup_has_every_item,
-    "Count.* == ITEMS",
-    replaced(Verification, "step", lambda *_: True),
-)
-MUTANTS.add(
-    "items expire without verification",
-    every_expired_item_is_deleted,
-    "applied.items",
-    replaced(Verification, "step", lambda *_: True),
-)
-MUTANTS.add(
-    "an export runs without verification",
-    an_export_has_every_item,
-    "Count.* == ITEMS",
-    replaced(Verification, "step", lambda *_: True),
-)
+MUTANTS.add("an index is filled from unchecked pages", a_new_index_has_every_item, "Count.* == ITEMS", UNCHECKED)
+MUTANTS.add("a backup is taken from unchecked pages", a_backup_has_every_item, "Count.* == ITEMS", UNCHECKED)
+MUTANTS.add("items expire by unchecked pages", every_expired_item_is_deleted, "applied.items", UNCHECKED)
+MUTANTS.add("an export reads unchecked pages", an_export_has_every_item, "Count.* == ITEMS", UNCHECKED)
 MUTANTS.add(
     "a stranded replica is not checked",
     a_stranded_replica_that_hides_rows_serves_none,
@@ -184,43 +166,6 @@ def test_only_a_whole_replica_is_a_source(story):
 
 class TestMutants(MutantTests):
     mutants = MUTANTS
-
-
-@pytest.mark.rotating
-def test_a_backup_reads_its_uploaded_runs_again_if_their_source_was_damaged(monkeypatch):
-    monkeypatch.setattr("trizone.cluster.archive.manifest.RUN_BYTES", 3000)
-    monkeypatch.setattr("trizone.storagenode.state.changes.archive_reads.SLICE_ITEMS", 2)
-    run(1, a_backup_has_every_item)
-
-
-def test_compaction_does_not_hide_damage_from_a_copy_that_has_read_it(monkeypatch):
-    """The intact new generation is ready to replace the store between the copy's read and its verification."""
-    step, prepare, waiting, compacted = Verification.step, filled, asyncio.Event(), []
-
-    async def filled_and_compacting(world, role):
-        member, hosted = await prepare(world, role)
-        finish = await prepare_compaction(member, hosted)
-
-        async def compact():
-            await waiting.wait()
-            compacted.append(await finish())
-
-        world.cluster.start_work(compact())
-        return member, hosted
-
-    def held_step(*arguments):
-        waiting.set()
-        return bool(compacted) and step(*arguments)
-
-    monkeypatch.setitem(globals(), "filled", filled_and_compacting)
-    monkeypatch.setattr(Verification, "step", held_step)
-    monkeypatch.setattr(
-        ReaderLoop,
-        "wake",
-        lambda loop, hosted, wake=ReaderLoop.wake: asyncio.get_running_loop().call_later(0.001, wake, loop, hosted),
-    )
-    run(1, a_new_index_has_every_item)
-    assert compacted
 
 
 @pytest.mark.rotating

@@ -1,17 +1,20 @@
-"""A copy has every item, also if the store that hid some from it is no longer there to be verified."""
+"""A copy has every item, whether its source checks each read or is a node of release 0.7.0, which verifies later."""
 
 import asyncio
 import gzip
 import json
-from itertools import chain
+from contextlib import nullcontext
+from math import inf
 from unittest.mock import patch
 
 import pytest
 
 from tests.simulation.faults.splits import order_split
 from tests.simulation.harness.compactions import prepare_compaction
+from tests.simulation.harness.old_sources import hide_from_old_reads, old_sources
 from tests.simulation.harness.replicas import follower, leader, replica
 from tests.simulation.harness.snapshot_cluster import TABLE, run
+from tests.simulation.harness.stores import damage_row, drop_from_leaf, first_item_keys
 from tests.simulation.storage.hidden_rows import (
     ITEMS,
     add_index,
@@ -22,22 +25,24 @@ from tests.simulation.storage.hidden_rows import (
     hide_a_row,
 )
 from tests.support.waiting import until
+from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.requests.call import Call
-from trizone.cluster.wire import storage_pb2
+from trizone.cluster.wire import node_pb2, storage_pb2
 from trizone.formats import export_writer
 from trizone.router.jobs.run import JobRun
-from trizone.storagenode.feeds.reader_loop import ReaderLoop
-from trizone.storagenode.replicas import verified_copy
 from trizone.storagenode.replicas.health import Damage
-from trizone.storagenode.replicas.remote_copies import SWEEP_INTERVAL_S
-from trizone.storagenode.serving import verified_scans
 from trizone.storagenode.state.expiry import Expiry
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.integrity.verification import Verification
 
 pytestmark = pytest.mark.extended
 
 OLDER_CHECKPOINT = ("position", "fraction", "items", "size", "receipt", "written", "published")
+
+
+@pytest.fixture
+def old():
+    with old_sources() as sources:
+        yield sources
 
 
 class HeldExport:
@@ -45,6 +50,7 @@ class HeldExport:
 
     def __init__(self, monkeypatch):
         self.added, self._is_held, self._goes_on = 0, False, False
+        self.files = []
         add = export_writer._OpenFile.add
 
         async def held_add(file, records):
@@ -72,18 +78,19 @@ class HeldExport:
                 ended = (await call(world, "DescribeExport", ExportArn=self._arn))["ExportDescription"]
         assert (ended["ExportStatus"], ended.get("ItemCount")) == ("COMPLETED", ITEMS)
         objects = world.cluster.storage.buckets["bucket"].objects
-        lines = [line for key in objects if "/data/" in key for line in gzip.decompress(objects[key]).split()]
+        self.files = [gzip.decompress(objects[key]).split() for key in objects if "/data/" in key]
+        lines = [line for file in self.files for line in file]
         items = [json.loads(line)["Item"] for line in lines]
         assert sorted((item["id"]["S"], int(item["n"]["N"])) for item in items) == sorted(world.acknowledged.items())
 
 
 def damage_at_first_read(hosted):
-    """Hide a row when a query first reads the store, which is after any check that precedes the pages."""
+    """Hide a row from an old node's reads when a query first reads its store."""
     machine = hosted.partition
 
     def damage_and_read(*arguments):
         del machine.query_slice
-        hide_a_row(hosted)
+        hide_a_row(hosted, hide_from_old_reads)
         return machine.query_slice(*arguments)
 
     machine.query_slice = damage_and_read
@@ -143,6 +150,7 @@ async def the_partition_splits(world):
     pytest.fail("no split")
 
 
+@pytest.mark.usefixtures("old")
 @pytest.mark.parametrize(
     "event",
     [
@@ -155,7 +163,7 @@ async def the_partition_splits(world):
         the_partition_splits,
     ],
 )
-def test_an_export_reads_again_what_a_damaged_store_has_sent(event, monkeypatch):
+def test_an_export_reads_again_what_a_damaged_old_node_has_sent(event, monkeypatch):
     async def story(world):
         damage_at_first_read((await filled(world, leader))[1])
         await export.start(world)
@@ -166,66 +174,92 @@ def test_an_export_reads_again_what_a_damaged_store_has_sent(event, monkeypatch)
     run(1, story)
 
 
-async def scan(world, scan_id, **fields):
-    """Send a query as an older router's export does."""
-    executor = world.cluster.routers[0].router.executor
-    table = executor.topology.table_named(TABLE)
-    (partition,) = executor.topology.partitions_of(table.id)
-    query = storage_pb2.Query(consistent=True, scan=scan_id, **fields)
-    while (reply := (await executor.call(Call.to(partition, table, query))).query).verifying:
-        pass
-    return reply
+def upgrade(world, old):
+    old.upgraded |= {replica(world, member.name) for member in world.cluster.nodes}
 
 
-@pytest.fixture
-def _short_memory(monkeypatch):
-    monkeypatch.setattr(verified_scans, "SCANS_MAX", 4)
-    monkeypatch.setattr(verified_scans, "SCAN_IDLE_S", 5.0)
-
-
-async def the_scan_is_idle(_world):
-    await asyncio.sleep(verified_scans.SCAN_IDLE_S + 2 * SWEEP_INTERVAL_S)
-
-
-async def other_scans_evict_it(world):
-    for scan_id in range(100, 100 + verified_scans.SCANS_MAX):
-        await scan(world, scan_id, rereads=True, limit=1)
-    hosted = replica(world, leader(world))
-    assert len(hosted.lifecycle.unverified_copies) == verified_scans.SCANS_MAX
-    for copy in list(hosted.lifecycle.unverified_copies):  # only the first scan's hold on compactions is in question
-        copy.close()
-
-
-@pytest.mark.usefixtures("_short_memory")
-@pytest.mark.parametrize("event", [nothing_else_happens, the_scan_is_idle, other_scans_evict_it])
-def test_a_compaction_does_not_hide_damage_from_an_export(event, monkeypatch):
+def test_an_export_reads_again_what_a_node_has_sent_before_its_upgrade(old, monkeypatch):
     async def story(world):
-        member, hosted = await filled(world, leader)
-        finish = await prepare_compaction(member, hosted)
+        _, hosted = await filled(world, leader)
         damage_at_first_read(hosted)
         await export.start(world)
-        await event(world)
-        is_compacted = await finish()
+        await the_leader_moves(world)
+        upgrade(world, old)
+        monkeypatch.setattr(export_writer, "FILE_BYTES", 1 << 20)
         await export.finish(world)
-        assert is_compacted == (event is not nothing_else_happens)  # a forgotten export does not hold it up
+        assert len(export.files) == 1, "going back must not cut the later files short"
 
     export = HeldExport(monkeypatch)
     run(1, story)
 
 
-def test_an_export_outlasts_the_same_damage_in_all_replicas(monkeypatch):
+@pytest.mark.parametrize("event", [the_leader_moves, the_partition_splits])
+def test_an_export_reads_no_checked_page_twice(event, monkeypatch):
+    async def story(world):
+        await filled(world, leader)
+        await export.start(world)
+        await event(world)
+        await export.finish(world)
+        assert export.added == ITEMS
+
+    export = HeldExport(monkeypatch)
+    run(1, story)
+
+
+def test_an_export_goes_on_at_another_replica_if_a_page_is_damaged_while_it_runs(monkeypatch):
+    async def story(world):
+        _, hosted = await filled(world, leader)
+        await export.start(world)
+        drop_from_leaf(hosted.store, first_item_keys(hosted.store, ITEMS)[-1])
+        await export.finish(world)
+        await world.settle()
+        assert (export.added, len(list(hosted.store.scan(b"", b"")))) == (ITEMS, ITEMS)
+
+    export = HeldExport(monkeypatch)
+    run(1, story)
+
+
+def test_the_verifications_that_release_0_7_0_asks_for_pass_at_once_at_any_leader():
+    async def story(world):
+        async def ask(operation):
+            (partition,) = executor.topology.partitions_of(table.id)
+            return await executor.call(Call.to(partition, table, operation))
+
+        async def ask_archive(**read):
+            return (await ask(storage_pb2.Statistics(archive=storage_pb2.ArchiveRead(**read)))).statistics.archive
+
+        member, hosted = await filled(world, leader)
+        wanted = {"PointInTimeRecoveryEnabled": True}
+        await call(world, "UpdateContinuousBackups", TableName=TABLE, PointInTimeRecoverySpecification=wanted)
+        await asyncio.sleep(2)
+        router = world.cluster.routers[0].router
+        executor, table = router.executor, router.executor.topology.table_named(TABLE)
+        scan = {"consistent": True, "scan": 7, "rereads": True, "limit": 1}
+        pages = (await ask(storage_pb2.Query(**scan))).query, await ask_archive(items_from=ALL_KEYS.low)
+        await the_leader_moves(world)
+        checks = (await ask(storage_pb2.Query(is_recheck=True, **scan))).query, await ask_archive(verify=True)
+        assert all(page.source for page in pages)
+        assert [(check.source, check.verifying) for check in checks] == [(page.source, False) for page in pages]
+        request = node_pb2.VerifyRequest(partition=hosted.partition_id).SerializeToString()
+        assert node_pb2.VerifyReply.FromString(await member.node.assembly.unary["Node/Verify"](request)).has_ended
+
+    run(1, story)
+
+
+@pytest.mark.usefixtures("old")
+def test_an_export_outlasts_the_same_damage_in_all_old_nodes(monkeypatch):
     async def story(world):
         await filled(world, leader)
         await export.start(world)
         for member in world.cluster.nodes:
-            hide_a_row(replica(world, member.name))
+            hide_a_row(replica(world, member.name), hide_from_old_reads)
         await export.finish(world)
 
     export = HeldExport(monkeypatch)
-    monkeypatch.setattr(verified_scans, "STEP_ROWS", 8)
     run(1, story)
 
 
+@pytest.mark.usefixtures("old")
 def test_an_export_does_not_trust_an_older_routers_checkpoint(monkeypatch):
     """That router saves files before their recheck."""
 
@@ -245,7 +279,8 @@ def test_an_export_does_not_trust_an_older_routers_checkpoint(monkeypatch):
     run(1, story)
 
 
-def test_an_export_whose_router_restarts_goes_on_after_its_last_file(monkeypatch):
+@pytest.mark.parametrize("sources", [nullcontext, old_sources])
+def test_an_export_whose_router_restarts_goes_on_after_its_last_file(sources, monkeypatch):
     async def story(world):
         await filled(world, leader)
         await export.start(world)
@@ -256,9 +291,11 @@ def test_an_export_whose_router_restarts_goes_on_after_its_last_file(monkeypatch
         assert export.added <= ITEMS + 4  # the open file is lost
 
     export = HeldExport(monkeypatch)
-    run(1, story)
+    with sources():
+        run(1, story)
 
 
+@pytest.mark.usefixtures("old")
 def test_an_export_ends_although_no_leader_lasts_for_a_whole_partition(monkeypatch):
     async def story(world):
         async def add_and_move(file, records):
@@ -277,122 +314,81 @@ def test_an_export_ends_although_no_leader_lasts_for_a_whole_partition(monkeypat
     run(1, story)
 
 
-def test_a_snapshot_that_is_no_longer_wanted_holds_up_no_compaction():
-    async def story(world):
-        async def recover(is_enabled):
-            wanted = {"PointInTimeRecoveryEnabled": is_enabled}
-            await call(world, "UpdateContinuousBackups", TableName=TABLE, PointInTimeRecoverySpecification=wanted)
-
-        _, hosted = await filled(world, leader)
-        with patch.object(Verification, "step", return_value=False):
-            await recover(True)
-            assert await until(lambda: hosted.lifecycle.unverified_copies, 10)
-            await recover(False)
-            assert await until(lambda: not hosted.lifecycle.unverified_copies, 60, step=1)
-
-    run(1, story)
+async def back_up_and_restore(world, while_running):
+    """Check that a table which is restored from a new backup has exactly the items."""
+    started = await call(world, "CreateBackup", TableName=TABLE, BackupName="one")
+    await while_running()
+    await asyncio.sleep(15)
+    await call(world, "RestoreTableFromBackup", TargetTableName="copy", BackupArn=started["BackupDetails"]["BackupArn"])
+    await asyncio.sleep(15)
+    items = (await call(world, "Scan", TableName="copy"))["Items"]
+    assert {item["id"]["S"]: int(item["n"]["N"]) for item in items} == world.acknowledged
 
 
-def test_a_backup_reads_again_if_its_source_was_compacted_in_the_same_term():
-    """The node forgets the backup's reads, so that nothing holds up the compaction. No count shows a stale item."""
+@pytest.mark.parametrize("event", ["nothing", "compaction", "upgrade"])
+def test_a_backup_reads_again_what_a_damaged_old_node_has_sent(event, old, monkeypatch):
+    """No count shows a stale item. A compaction or an upgrade ends the verification that would."""
 
     async def story(world):
+        async def end_verification():
+            assert await until(lambda: old.under_way, 10)
+            if event == "compaction":
+                assert await finish()
+            elif event == "upgrade":
+                await the_leader_moves(world)
+                upgrade(world, old)
+            old.steps = 1
+
         member, hosted = await filled(world, leader)
         key, stale = list(hosted.store.scan(b"", b""))[3]
         await world.write(ITEMS + 1, keys=ITEMS + 1)
         await world.settle()
-        finish = await prepare_compaction(member, hosted)
-        hosted.store._on_disk().write(lambda writing: writing.put(layout.ITEM + key, stale), lambda: None)
-        with patch.object(Verification, "step", return_value=False):
-            started = await call(world, "CreateBackup", TableName=TABLE, BackupName="one")
-            assert await until(lambda: hosted.lifecycle.unverified_copies, 10)
-            (copy,) = hosted.lifecycle.unverified_copies
-            copy.close()
-            assert await finish()
-        await asyncio.sleep(15)
-        arn = started["BackupDetails"]["BackupArn"]
-        await call(world, "RestoreTableFromBackup", TargetTableName="copy", BackupArn=arn)
-        await asyncio.sleep(15)
-        items = (await call(world, "Scan", TableName="copy"))["Items"]
-        assert {item["id"]["S"]: int(item["n"]["N"]) for item in items} == world.acknowledged
+        finish = await prepare_compaction(member, hosted) if event == "compaction" else None
+        damage_row(hosted.store, layout.ITEM + key, stale)
+        await back_up_and_restore(world, end_verification)
 
+    monkeypatch.setattr("trizone.cluster.archive.manifest.RUN_BYTES", 3000)
+    monkeypatch.setattr("trizone.storagenode.state.changes.archive_reads.SLICE_ITEMS", 2)
+    old.steps, old.step_s = inf, 0.05
     run(1, story)
 
 
-@pytest.mark.parametrize("event", [nothing_else_happens, the_leader_moves])
-def test_an_item_expires_although_it_was_hidden_during_the_backfill(event, monkeypatch):
+def test_an_item_expires_although_its_page_is_damaged_during_the_backfill(monkeypatch):
     async def story(world):
         def damage_and_read(expiry, store):
-            if not damaged:
-                damaged.append(hosted)
-                hide_a_row(hosted)
+            if expiry.through and not damaged:
+                damaged.append(first_item_keys(store, ITEMS)[-1])
+                drop_from_leaf(store, *damaged)
             return next_step(expiry, store)
 
         await expired_items(world)
-        hosted, damaged, next_step = replica(world, leader(world)), [], Expiry.next_step
-        with (
-            patch.object(Expiry, "next_step", damage_and_read),
-            patch.object(Verification, "step", lambda *arguments: not damaged and step(*arguments)),
-        ):
+        damaged, next_step = [], Expiry.next_step
+        with patch.object(Expiry, "next_step", damage_and_read):
             await enable_time_to_live(world)
             assert await until(lambda: damaged, 10)
-            await asyncio.sleep(1)
-            await event(world)
         assert await until(lambda: not replica(world, "node-a").partition.applied.items, 60, step=1)
 
-    step = Verification.step
     monkeypatch.setattr("trizone.storagenode.state.expiry.STEP_ROWS", 8)
     run(1, story)
 
 
-@pytest.fixture
-def _slow_wakes(monkeypatch):
-    """Let virtual time pass between the steps of a verification that a test holds up."""
-
-    def wake_later(loop, hosted, wake=ReaderLoop.wake):
-        asyncio.get_running_loop().call_later(0.05, wake, loop, hosted)
-
-    monkeypatch.setattr(ReaderLoop, "wake", wake_later)
-
-
-@pytest.mark.usefixtures("_slow_wakes")
-def test_an_index_has_every_item_although_its_damaged_source_has_stepped_down():
+@pytest.mark.parametrize("uses_blocks", [False, True])
+def test_an_index_has_every_item_although_a_page_is_damaged_during_the_backfill(uses_blocks, monkeypatch):
     async def story(world):
-        _, hosted = await filled(world, leader)
-        hide_a_row(hosted)
-        with patch.object(Verification, "step", return_value=False) as step:
-            await add_index(world)
-            assert await until(lambda: step.called, 10)
-            await the_leader_moves(world)
+        def damage_and_scan(start, end):
+            if start:
+                del store.scan
+                damaged.append(first_item_keys(store, ITEMS)[-1])
+                drop_from_leaf(store, *damaged)
+            return scan(start, end)
+
+        store = (await filled(world, leader))[1].store
+        damaged, scan, store.scan = [], store.scan, damage_and_scan
+        await add_index(world)
         await asyncio.sleep(15)
-        assert (await call(world, "Scan", TableName=TABLE, IndexName="by-n"))["Count"] == ITEMS
-        assert not hosted.lifecycle.unverified_copies
+        assert (len(damaged), (await call(world, "Scan", TableName=TABLE, IndexName="by-n"))["Count"]) == (1, ITEMS)
 
+    monkeypatch.setattr("trizone.storagenode.feeds.propagation.TOUCHED_ROWS", 4)
+    monkeypatch.setattr("trizone.storagenode.feeds.block_fill.READ_ROWS", 4)
+    monkeypatch.setattr("trizone.storagenode.feeds.block_fill.ITEMS_MIN", 4 if uses_blocks else 1024)
     run(1, story)
-
-
-@pytest.mark.usefixtures("_slow_wakes")
-@pytest.mark.parametrize("job", [add_index, enable_time_to_live])
-def test_a_node_verifies_only_a_few_large_stores_at_once(job):
-    async def story(world):
-        def slow_step(verification, rows):
-            ended = running.setdefault(verification, loop.time() + 2)
-            if loop.time() < ended:
-                most.append(max(sum(each._store in stores for each in running) for stores in by_node))
-                return False
-            del running[verification]
-            passed.append(verification)
-            return step(verification, rows)
-
-        await filled(world, leader)
-        by_node = [[hosted.store for hosted in world.hosted(member.name)] for member in world.cluster.nodes]
-        for store in chain(*by_node):
-            store.is_large = True
-        loop, running, most, passed = asyncio.get_running_loop(), {}, [], []
-        with patch.object(Verification, "step", slow_step):
-            await job(world)
-            assert await until(lambda: len(passed) >= 9, 20)
-        assert max(most) == verified_copy.TURNS
-
-    step = Verification.step
-    run(1, story, partitions=9)

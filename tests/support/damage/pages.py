@@ -56,6 +56,16 @@ class Pages:
         for name in [name for name in self.fields if name.startswith("leaf")]:
             self.fields[name] = [field for field in self.fields[name] if page <= field[0] < page + self.size]
 
+    def without_row(self, key):
+        """Return the file's bytes, with this row taken from the list in its leaf."""
+        data, (page, key_at) = bytearray(self.data), self.rows[key]
+        (lower,) = struct.unpack_from("<H", data, page + 20)
+        offsets = list(struct.unpack_from(f"<{lower // 2}H", data, page + HEADER))
+        offsets.remove(key_at - 8 - page - HEADER)
+        struct.pack_into(f"<{len(offsets)}H", data, page + HEADER, *offsets)
+        struct.pack_into("<H", data, page + 20, lower - 2)
+        return data
+
     def _number(self, offset):
         return struct.unpack_from("<Q", self.data, offset)[0]
 

@@ -6,9 +6,9 @@ from contextlib import closing
 from tests.support.damage import pages
 from tests.support.damage.pages import Pages, damaged, put_back
 from tests.support.damage.stores import OLDER, READS, WRITES, batch_at
+from tests.support.walks import verified
 from trizone.storagenode.core.store_errors import DAMAGE
 from trizone.storagenode.storage.file_pieces import FileCheck, is_piece
-from trizone.storagenode.storage.integrity.verification import Verification
 from trizone.storagenode.storage.lmdb_store import LmdbStore, memory_store
 
 ON_THE_WAY = ("flipped", "truncated", "zeroed", "another piece")
@@ -89,9 +89,7 @@ class TransferTrials:
 
     def _judge(self, store):
         try:
-            verification = Verification(store)
-            while not verification.step():
-                pass
+            verified(store)
         except DAMAGE:
             return "repaired"
         try:

@@ -168,8 +168,6 @@ async def test_a_standby_reader_learns_when_the_region_is_filled() -> None:
     (changes,) = world.read(reader=1, wait_ms=0).given
     assert not world.read(reader=2).given[0].filled, "nobody says yet that the region has it"
     world.read(reader=1, after=changes.next, confirmed=changes.next, wait_ms=0)
-    assert not world.read(reader=2).given[0].filled, "the entry that follows the verification is unconfirmed"
-    world.read(reader=1, after=world.leader.position, confirmed=world.leader.position, wait_ms=0)
     (told,) = world.read(reader=2).given
     assert told.busy
     assert told.filled

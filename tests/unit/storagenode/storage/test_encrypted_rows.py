@@ -6,6 +6,7 @@ from itertools import product
 import pytest
 
 from tests.support.stored_rows import CIPHER, KEYS, TABLE, keys, overwrite
+from tests.support.walks import take_step, verified
 from tests.unit.storagenode.storage.copies import copy_of
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.wire.storage_pb2 import Query
@@ -20,7 +21,6 @@ from trizone.storagenode.state.locked import STEP_ENTRIES, LockedMachine, has_de
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.state.query import PartitionPage, run_slice
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.integrity.verification import Verification
 from trizone.storagenode.storage.lmdb_store import LmdbStore, memory_store
 from trizone.storagenode.storage.store import Applied, WriteBatch
 
@@ -160,12 +160,12 @@ def test_deferred_entries_add_up_to_the_same_state_although_their_replay_is_inte
 def test_a_walk_outlasts_entries_that_are_deferred_while_the_keys_are_missing(store):
     log = entries(8)
     PartitionMachine(store).apply(log[:4])
-    verification = Verification(store)
-    assert not verification.step(2)
+    walk = store.begin_walk()
+    assert not take_step(store, walk, 2)
     store.keys = keys(unlocked=False)
     LockedMachine(store).apply(log[4:])
     store.keys = keys()
-    assert verification.step()
+    assert take_step(store, walk)
 
 
 @pytest.mark.parametrize("lost", [3, 5])
@@ -184,8 +184,8 @@ def test_a_walk_notices_damage_to_any_byte_of_a_stores_own_row(tmp_path, key):
         store.write(batch(encrypts=key == layout.ENCRYPTION_KEY))
         store.write(WriteBatch(Applied(2), rows={layout.RELEASED_KEY: layout.checked(bytes(8))}))
         intact = stored(store, key)
-        assert Verification(store).step()
+        assert verified(store).rows
         for at, byte in enumerate(intact):
             overwrite(store, key, intact[:at] + bytes([byte ^ 1]) + intact[at + 1 :])
             with pytest.raises(StoreBroken):
-                Verification(store).step()
+                verified(store)

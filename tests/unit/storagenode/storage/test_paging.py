@@ -10,6 +10,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from tests.support.walks import take_step
 from trizone.cluster.blocks.rows import encode_rows
 from trizone.cluster.key_range import ALL_KEYS
 from trizone.cluster.lmdb.meta import decode_meta
@@ -22,7 +23,6 @@ from trizone.storagenode.state.blocks import BlockWrites, expect_block
 from trizone.storagenode.state.changes.archive_reads import item_slice
 from trizone.storagenode.state.changes.slices import expect_changes, read_changes
 from trizone.storagenode.storage import layout
-from trizone.storagenode.storage.integrity.verification import Verification, expect_step
 from trizone.storagenode.storage.lmdb_store import LmdbStore, memory_store
 from trizone.storagenode.storage.paging.lookups import CHECKS_AFTER_MISS, RowAccess, RowRange
 from trizone.storagenode.storage.paging.probe import RowProbe
@@ -184,10 +184,10 @@ def test_a_walk_fetches_all_its_pages_and_needs_few_reads_for_scattered_ones(tmp
     cold, reads, has_passed = ColdStore(tmp_path), 0, [False]
     with closing(cold.store), open(cold.path, "rb") as file:
         os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)  # ends the readahead that opening it has begun
-        verification = Verification(cold.store)
+        walk = cold.store.begin_walk()
         while not has_passed[-1]:
-            reads += len(cold.fetch(forecast := partial(expect_step, verification, 256)))
-            cold.check(forecast, lambda: has_passed.append(verification.step(256)), 0)
+            reads += len(cold.fetch(forecast := partial(RowProbe.expect_walk, walk=walk, rows=256)))
+            cold.check(forecast, lambda: has_passed.append(take_step(cold.store, walk, 256)), 0)
     assert 0 < reads < cold.pages / 5  # the branches of such long keys take most of them
 
 
@@ -209,8 +209,8 @@ def test_a_copy_of_a_store_that_fits_into_memory_needs_under_half_the_reads(tmp_
 def test_a_walk_that_waits_for_the_disk_has_its_next_pages_fetched(tmp_path):
     cold = ColdStore(tmp_path)
     with closing(cold.store):
-        verification, cold.store.pages.checks_due = Verification(cold.store), 0
-        verification.step()
+        walk, cold.store.pages.checks_due = cold.store.begin_walk(), 0
+        take_step(cold.store, walk)
         assert cold.store.pages.checks_due
 
 
