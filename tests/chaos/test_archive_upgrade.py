@@ -113,3 +113,42 @@ async def test_imports_restores_and_backfills_go_on_through_an_upgrade(tmp_path:
         found = [await counted("imported"), await counted("restored"), await counted("first", IndexName="added")]
         assert found == [count] * 3
         await client.close()
+
+
+@pytest.mark.parametrize("upgrades_nodes", [True, False], ids=["new nodes", "old nodes"])
+async def test_copies_end_between_nodes_and_callers_of_different_releases(upgrades_nodes: bool, tmp_path: Path) -> None:
+    """Release 0.7.0 has each store verified after a copy. The table is so large that it does that after a load too."""
+    old, count = version_at("edc96e61", tmp_path / "old"), 400
+    async with deployed(old, tmp_path / "data") as (region,):
+        for name in [name for name in region.settings if name.startswith("node") == upgrades_nodes]:
+            await region.stop(name)
+            await region.start(CURRENT, name)
+            await region.healthy()
+        client = region.client("admin")
+        (tmp_path / "data/archive/buckets/bucket").mkdir(parents=True)
+
+        async def described(operation: str, body: dict[str, str]) -> dict:
+            async def has_ended() -> bool:
+                shown = str(await client.call(operation, body))
+                return "CREATING" not in shown and "IN_PROGRESS" not in shown
+
+            await eventually_async(has_ended, f"{operation} shows the end")
+            return await client.call(operation, body)
+
+        await client.call("CreateTable", table_request("orders"))
+        table = (await described("DescribeTable", {"TableName": "orders"}))["Table"]["TableArn"]
+        for number in range(count):
+            item = {"id": {"S": str(number)}, "data": {"S": "x" * 3000}}
+            await client.call("PutItem", {"TableName": "orders", "Item": item})
+        started = await client.call("ExportTableToPointInTime", {"TableArn": table, "S3Bucket": "bucket"})
+        export = await described("DescribeExport", {"ExportArn": started["ExportDescription"]["ExportArn"]})
+        created = await client.call("CreateBackup", {"TableName": "orders", "BackupName": "one"})
+        backup = {"BackupArn": created["BackupDetails"]["BackupArn"]}
+        await described("DescribeBackup", backup)
+        await client.call("RestoreTableFromBackup", {**backup, "TargetTableName": "restored"})
+        await described("DescribeTable", {"TableName": "restored"})
+        scan = {"TableName": "restored", "ConsistentRead": True, "Select": "COUNT"}
+        first = await client.call("Scan", scan)
+        second = await client.call("Scan", {**scan, "ExclusiveStartKey": first["LastEvaluatedKey"]})
+        assert (export["ExportDescription"]["ItemCount"], first["Count"] + second["Count"]) == (count, count)
+        await client.close()
