@@ -149,7 +149,7 @@ class ExportWriter:
     async def _write_pages(self, source: RecordSource, *, has_gone_back: bool) -> ExportState:
         """Try to write all remaining data files. Raises RecordsLostError.
 
-        A file also ends early at a verified page, if going back would otherwise lose whole files, or could happen again.
+        A file also ends early at a verified page, if going back would otherwise lose whole files or may recur.
         """
         file, state = _OpenFile(self._export), self._checkpoint.ahead or self._checkpoint
         size_before = state.size
