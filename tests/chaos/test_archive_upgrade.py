@@ -120,7 +120,8 @@ async def test_copies_end_between_nodes_and_callers_of_different_releases(upgrad
     """Release 0.7.0 has each store verified after a copy. The table is so large that it does that after a load too."""
     old, count = version_at("edc96e61", tmp_path / "old"), 400
     async with deployed(old, tmp_path / "data") as (region,):
-        for name in [name for name in region.settings if name.startswith("node") == upgrades_nodes]:
+        nodes = region.names("storagenode")
+        for name in nodes if upgrades_nodes else sorted(region.settings.keys() - nodes):
             await region.stop(name)
             await region.start(CURRENT, name)
             await region.healthy()
