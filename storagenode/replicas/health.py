@@ -69,6 +69,8 @@ class ReplicaHealth(msgspec.Struct, frozen=True, omit_defaults=True):
     """The epoch and position that its store had applied before a rollback. Replaying gets so far without a leader."""
     is_only_unchecked: bool = False
     """Whether its only fault is that its pages have not been checked since a crash, or have no page table."""
+    has_altered_pages: bool = False
+    """Whether its checkpoint has differed from its page table. No verification clears that: the sum omits some rows."""
 
     @property
     def serves(self) -> bool:
@@ -119,6 +121,12 @@ class Unchecked(NamedTuple):
     reason: str = "the process has crashed"
 
 
+class Altered(NamedTuple):
+    """The pages of the checkpoint are not those that were written."""
+
+    reason: str
+
+
 class Blocked(NamedTuple):
     """A repair or a replay cannot go on for now."""
 
@@ -143,7 +151,7 @@ class Reached(NamedTuple):
     position: int
 
 
-type Event = Found | Unchecked | Blocked | NoSource | Rebuilt | Reached
+type Event = Found | Unchecked | Altered | Blocked | NoSource | Rebuilt | Reached
 
 
 def step(health: ReplicaHealth, event: Event) -> ReplicaHealth:
@@ -162,6 +170,8 @@ def step(health: ReplicaHealth, event: Event) -> ReplicaHealth:
         case Unchecked(reason):
             doubted = step(health, Found(Damage.STORE, reason))
             return replace(doubted, is_only_unchecked=health.is_only_unchecked or not health.is_damaged)
+        case Altered(reason):
+            return replace(step(health, Found(Damage.ROW, reason)), has_altered_pages=True)
         case Blocked(blocking_reason) if health.state is not _WHOLE:
             return replace(health, blocking_reason=blocking_reason)
         case NoSource() if health.is_damaged:

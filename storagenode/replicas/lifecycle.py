@@ -265,6 +265,8 @@ class StoreLifecycle:
         self._update_states()
         if self.locked:
             self._events.locked(self._hosted())
+        elif not (self._store.is_proved or self.health.hides_rows):
+            self._events.damaged(self._hosted(), Damage.STORE, "its rows have yet to be verified")
         self._events.changed(self._hosted())
         self._queue.notify_watchers()
         if committed_seal(self.machine) is not None:

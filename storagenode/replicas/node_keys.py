@@ -32,6 +32,11 @@ class NodeKeys:
         self.ring = ring
         self.active = False
 
+    @property
+    def is_unreachable(self) -> bool:
+        """Whether the key service has failed to answer its last call."""
+        return self.ring is not None and bool(self.ring.problem)
+
     def cipher(self, keys: TableKeys) -> TableCipher | None:
         """Return the cipher, or None if the keys are refused or missing. Missing ones are fetched in the background."""
         return self.ring.cipher(keys) if self.ring is not None and self.active and not self.refusal(keys) else None

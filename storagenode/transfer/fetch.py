@@ -241,8 +241,8 @@ class Fetch:
             self._renewals[node].cancel()
         self._renewals[node] = start(renew)
 
-    async def is_vouched_for(self, download: Download, on_step: Callable[[], object]) -> bool:
-        """Have the source verify its rows, since this node lacks the keys. Return False unless it finds no fault."""
+    async def ask_verdict(self, download: Download, on_step: Callable[[], object]) -> SnapshotReply.Verdict:
+        """Have the source verify its rows, since this node lacks the keys. One that stops answering is doubted."""
         hopeful_at, verified_bytes = self._now(), 0
         while self._now() - hopeful_at < LEASE_S:
             request = download.notice(download.node)
@@ -250,12 +250,12 @@ class Fetch:
             if (reply := await self._calls.call(download.node, self.hosted.partition_id, request)) is not None:
                 if reply.verdict != SnapshotReply.PENDING:
                     on_step()
-                    return reply.verdict != SnapshotReply.DOUBTED
+                    return reply.verdict
                 if reply.verified_bytes > verified_bytes:
                     hopeful_at, verified_bytes = self._now(), reply.verified_bytes
                     on_step()
             await asyncio.sleep(POLL_INTERVAL_S if verified_bytes else QUICK_POLL_INTERVAL_S)
-        return False
+        return SnapshotReply.DOUBTED
 
     async def discard(self, *, tells_source: bool, is_damaged: bool = False) -> None:
         """End the download, if there is one. A source that is told so ends its pin and its lease at once."""

@@ -15,6 +15,7 @@ from typing import Final
 
 from trizone.cluster.runtime.pace import Pace
 from trizone.cluster.wire import node_pb2
+from trizone.cluster.wire.replication_pb2 import SnapshotReply
 from trizone.dynamo.backoff import Backoff
 from trizone.storagenode.core.store_errors import StoreError, is_out_of_space
 from trizone.storagenode.replicas.hosted import HostedReplica
@@ -211,9 +212,12 @@ class Installer:
 
         try:
             store = await download.open(hosted, note_step)
-            if not (await download.verify(store, note_step) or await fetch.is_vouched_for(download, note_step)):
+            is_verified = await download.verify(store, note_step)
+            verdict = SnapshotReply.INTACT if is_verified else await fetch.ask_verdict(download, note_step)
+            if verdict == SnapshotReply.DOUBTED:
                 raise RowsDamaged("its source does not confirm the rows, and the keys to verify them here are missing")
-            await download.prove(store)
+            if verdict == SnapshotReply.INTACT:  # otherwise it is verified once its keys are here
+                await download.prove(store)
         except _Unwanted:
             return False
         lineage = Lineage() if store.applied().items else load_lineage(store)  # a released store has no items

@@ -63,7 +63,8 @@ class SelfChecks:
     async def _reach_verdict(self, hosted: HostedReplica, pending: RowVerdict) -> None:
         verdict = SnapshotReply.DOUBTED
         with reporting_failure(hosted):
-            verdict = SnapshotReply.INTACT if await self._check_rows(hosted, pending) else SnapshotReply.UNKNOWN
+            is_intact = await self._check_rows(hosted, pending) or hosted.store.is_proved  # by the pages that it sent
+            verdict = SnapshotReply.INTACT if is_intact else SnapshotReply.UNKNOWN
         self._verdicts.pop(hosted).verdict = verdict
 
     async def _check_pages(self, hosted: HostedReplica) -> None:

@@ -124,9 +124,6 @@ class Locking:
         """Replay some deferred entries, and unlock after the last. Return the seconds until the next step is due."""
         machine, replica = hosted.partition, hosted.replica
         assert isinstance(machine, LockedMachine)
-        if not hosted.store.is_proved:
-            hosted.events.damaged(hosted, Damage.STORE, "its rows could not be verified without their keys")
-            return CHECK_SECONDS
         latch = self._turns[hosted] = self._turns.pop(hosted)  # move it to the end of the line
         if not latch.opens(hosted.pages, hosted.store, machine.expect_replay, lambda: None):
             return STEP_SECONDS

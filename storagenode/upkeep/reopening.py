@@ -27,7 +27,7 @@ from trizone.storagenode.core.store_errors import (
     is_out_of_space,
     is_system_call_error,
 )
-from trizone.storagenode.replicas.health import LOG_FAULTS, Damage, Found, ReplicaHealth
+from trizone.storagenode.replicas.health import LOG_FAULTS, Altered, Damage, Found, ReplicaHealth
 from trizone.storagenode.replicas.hosted import HostedReplica
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.replacing.causes import Cause
@@ -51,14 +51,10 @@ class _Reopened:
     def __init__(self) -> None:
         self._store: LmdbStore | None = None
         self.damage: BaseException | None = None
+        self.is_altered = False
 
-    def open(self, custody: Custody, ids: Ids, *, trusts_cache: bool) -> LmdbStore:
-        """Open the store. If pages differ from their table, it is damaged, and only its rows can tell how badly."""
-        try:
-            self._store = custody.reopen(ids, trusts_cache=trusts_cache)
-        except PagesAltered as error:
-            self.damage = CorruptItem(str(error))
-            self._store = custody.reopen(ids, trusts_cache=True, ignores_table=True)
+    def open(self, custody: Custody, ids: Ids, **options: bool) -> LmdbStore:
+        self._store = custody.reopen(ids, **options)
         return self._store
 
     def choose(self) -> None:
@@ -127,6 +123,9 @@ class Reopening:
             self._reopened_at[hosted.partition_id] = self._parts.clock.boottime()
         if Damage.DIVERGED in before.faults:  # no verification can tell that
             hosted.lifecycle.change_health(Found(Damage.DIVERGED, before.reason))
+        if reopened.is_altered:
+            hosted.lifecycle.change_health(Altered(before.reason))
+            hosted.lifecycle.change_health(Found(Damage.CHECKPOINT, ""))
         if (damage := reopened.damage) is not None:
             fault = Damage.ROW if isinstance(damage, CorruptItem) else Damage.STORE
             hosted.lifecycle.change_health(Found(fault, str(damage)))
@@ -142,11 +141,20 @@ class Reopening:
             old.close()
             raise
 
+    async def _open(self, hosted: HostedReplica, reopened: _Reopened) -> LmdbStore:
+        """Open the store at its checkpoint. If pages differ from their table, only its rows tell how bad that is."""
+        parts, ids = self._parts, (hosted.partition_id, hosted.replica.replica)
+        opening = partial(reopened.open, parts.custody, ids)
+        try:
+            return await parts.executor.run(partial(opening, trusts_cache=hosted.health.is_only_unchecked))
+        except PagesAltered as error:
+            hosted.lifecycle.change_health(Altered(str(error)))
+        return await parts.executor.run(partial(opening, trusts_cache=True, ignores_table=True))
+
     async def _verify(self, hosted: HostedReplica, reopened: _Reopened) -> Staged:
         """Open the store at its checkpoint, and verify its rows if they are in doubt."""
-        parts, ids = self._parts, (hosted.partition_id, hosted.replica.replica)
-        trusts_cache = hosted.health.is_only_unchecked
-        store = await parts.executor.run(partial(reopened.open, parts.custody, ids, trusts_cache=trusts_cache))
+        parts, store = self._parts, await self._open(hosted, reopened)
+        reopened.is_altered = hosted.health.has_altered_pages
         if (position := store.applied().position) > hosted.replica.last_position:
             raise LogBroken(
                 f"the log of partition {hosted.partition_id} ends before position {position}, which was applied, so "
@@ -157,15 +165,16 @@ class Reopening:
             keys.learn_stored(row)
         if hosted.health.is_only_unchecked and store.is_proved:
             return Staged(reopened, store)
-        await parts.keys.wait_for(keys)
+        if not parts.keys.is_unreachable:  # or each encrypted store would hold up the plain ones
+            await parts.keys.wait_for(keys)
         try:
             await require_whole(store, parts.executor, hosted.pages, self._pace.take)
-        except StoreLocked:  # the scrub verifies the rows later, or `locking.py` asks for it if they are not proved
+        except StoreLocked:  # the scrub verifies the rows later, and an unproved store comes back here
             return Staged(reopened, store)
         except RowsDamaged as error:
             reopened.damage = error.__cause__ or error
         if not store.is_proved and isinstance(reopened.damage, CorruptItem | None):
-            await parts.executor.run(partial(_prove, store, saves=reopened.damage is None))
+            await parts.executor.run(partial(_prove, store, saves=not (reopened.damage or reopened.is_altered)))
         return Staged(reopened, store)
 
 

@@ -185,7 +185,6 @@ class Scrub:
                     self.damaged_rows += walk.found.damaged_rows
                     self._dates.checked(hosted.replica.replica)
                     require_intact(walk, hosted.store)
-                    hosted.store.prove()  # its keys may have come just after its reopening gave up on them
                 await self._pace.take(cost.of_last_slice(walk))
         except StoreLocked:
             return

@@ -80,7 +80,8 @@ class _Conversion:
         """Give the replica's store a current record, or replace it by the newest snapshot that works."""
         ids, log = (found.partition, found.replica), log_summary(found)
         verdict, position = self._judge(ids, log.first_position)
-        faults = self._healths.get(found.replica, WHOLE).faults
+        health = self._healths.get(found.replica, WHOLE)
+        faults = frozenset() if health.is_only_unchecked else health.faults
         is_worse_than_snapshot = faults & {Damage.ROW, Damage.STORE} and not faults & {Damage.SNAPSHOT, Damage.DIVERGED}
         if verdict is _Verdict.USABLE and is_worse_than_snapshot:
             verdict = _Verdict.DOUBTED

@@ -3,7 +3,6 @@
 import errno
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
-from typing import Final
 
 import lmdb
 
@@ -12,18 +11,15 @@ from trizone.cluster.lmdb.meta import DATA_FILE, META_BYTES, META_PAGES, PageFau
 from trizone.cluster.runtime.disk import Disk, File
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.storagenode.storage.checkpoints.table_files import load_table
-from trizone.storagenode.storage.integrity.checked_reads import PARSE_ERRORS, CheckedReading, NewestRows, Transaction
+from trizone.storagenode.storage.integrity.checked_reads import CheckedReading, NewestRows, Transaction
 from trizone.storagenode.storage.integrity.checked_tree import CheckedTree
 from trizone.storagenode.storage.integrity.checked_writes import WriteCheck
 from trizone.storagenode.storage.integrity.page_table import PageTable
 from trizone.storagenode.storage.store_folder import StoreFolder
 
-FAULTS: Final = (PageFault, *PARSE_ERRORS)
-"""What a check raises for damage."""
-
 
 class CheckedFile:
-    """The checks of one environment, for its writer thread. The methods raise `FAULTS` and `lmdb.Error`."""
+    """The checks of one environment, for its writer thread. The methods raise PageFault and `lmdb.Error`."""
 
     def __init__(self, environment: lmdb.Environment, folder: StoreFolder, tables: Disk | None) -> None:
         """Load the saved table from the disk `tables`, or else begin an unproved one. Raises OSError too."""

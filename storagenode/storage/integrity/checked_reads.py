@@ -3,19 +3,16 @@
 A row that was found rests only on its own pages: if they are in use and are what was written, it is current, however
 LMDB got there. An absent row, and a range, also rest on the branches above their leaves.
 
-All reads raise PageFault and `lmdb.Error`. Pages that an unproved table has accepted may also cause `PARSE_ERRORS`.
+All reads raise PageFault and `lmdb.Error`.
 """
 
-import struct
 from collections.abc import Generator
-from typing import Any, Final, Protocol
+from typing import Any, Protocol
 
 from trizone.cluster.lmdb.mapping import FileMap
 from trizone.cluster.lmdb.meta import HEADER_BYTES, PageFault
-from trizone.cluster.lmdb.pages import first_from, inline_bytes_max, key_at, node_count
+from trizone.cluster.lmdb.pages import PARSE_ERRORS, first_from, inline_bytes_max, key_at, node_count, parsing
 from trizone.storagenode.storage.integrity.checked_tree import CheckedTree
-
-PARSE_ERRORS: Final = (struct.error, IndexError)
 
 type Transaction = Any
 """LMDB's, or that of a `MemoryEnvironment`. LMDB's type hints do not say that its cursors give bytes."""
@@ -49,8 +46,9 @@ class CheckedReading:
 
     def get(self, key: bytes, /) -> bytes | None:
         """Return the value of a row, or None."""
-        if (leaf := next(self._tree.leaves(key, 1), None)) is not None:
-            self._tree.require_value(leaf, key)
+        with parsing():
+            if (leaf := next(self._tree.leaves(key, 1), None)) is not None:
+                self._tree.require_value(leaf, key)
         value: bytes | None = self.transaction.get(key)
         return value
 
@@ -61,21 +59,24 @@ class CheckedReading:
         """
         tree, rows = self._tree, None
         inline_max = inline_bytes_max(tree.state.page_bytes)
-        for leaf in tree.leaves(high, -1) if reverse else tree.leaves(low, 1):
-            edge = key_at(leaf, 0 if reverse else node_count(leaf) - 1)  # the key at which the cursor leaves it
-            if rows is None:
-                if edge >= high if reverse else edge < low:
-                    continue
-                rows = self._rows_below(high, leaf) if reverse else self._rows_from(low)
-            for row in rows:
-                key, value = row
-                if not low <= key < high:
-                    return
-                if len(key) + len(value) > inline_max:
-                    tree.require_value(leaf, key)
-                yield (key[skipped:], value) if skipped else row
-                if key == edge:
-                    break
+        try:
+            for leaf in tree.leaves(high, -1) if reverse else tree.leaves(low, 1):
+                edge = key_at(leaf, 0 if reverse else node_count(leaf) - 1)  # the key at which the cursor leaves it
+                if rows is None:
+                    if edge >= high if reverse else edge < low:
+                        continue
+                    rows = self._rows_below(high, leaf) if reverse else self._rows_from(low)
+                for row in rows:
+                    key, value = row
+                    if not low <= key < high:
+                        return
+                    if len(key) + len(value) > inline_max:
+                        tree.require_value(leaf, key)
+                    yield (key[skipped:], value) if skipped else row
+                    if key == edge:
+                        break
+        except PARSE_ERRORS as error:  # an unproved table accepts any page
+            raise PageFault("a page is damaged") from error
 
     def _rows_from(self, low: bytes) -> Any:
         cursor = self.transaction.cursor()
@@ -100,7 +101,7 @@ class NewestRows:
         self._tree, self._file, self._table, self._page_bytes = tree, file, tree.table, tree.state.page_bytes
 
     def get(self, key: bytes) -> bytes | None:
-        """Return the value of a row, or None."""
+        """Return the value of a row, or None. It may also raise `PARSE_ERRORS`."""
         if not (value := self.transaction.get(key)):  # an empty value has no address
             next(self._tree.leaves(key, 1))
             return None if value is None else b""

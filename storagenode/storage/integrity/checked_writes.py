@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from trizone.cluster.lmdb.commits import pages_of_commit
 from trizone.cluster.lmdb.meta import FileState, Read
-from trizone.cluster.lmdb.pages import OVERFLOW, child_at, divide_keys, header, node_count
+from trizone.cluster.lmdb.pages import OVERFLOW, child_at, divide_keys, header, node_count, parsing
 from trizone.storagenode.storage.integrity.page_table import PageTable
 
 BRANCH_CHILDREN_MIN: Final = 2
@@ -43,7 +43,8 @@ class WriteCheck:
         if keys and rows.depth == 1:
             self._page(rows.root)
         elif keys and rows.depth:
-            self._require_below(rows.root, rows.depth - 1, _Share(keys, 0, len(keys), frozenset(deleted)))
+            with parsing():
+                self._require_below(rows.root, rows.depth - 1, _Share(keys, 0, len(keys), frozenset(deleted)))
 
     def _require_below(self, number: int, height: int, share: _Share) -> bool:
         """Check the ways from a branch to some keys. Return whether it may shrink so far that it is rebalanced."""
@@ -76,6 +77,7 @@ class WriteCheck:
             number = child_at(self._page(number), 0)
         return number
 
+    @parsing()
     def finish(self, read: Read, state: FileState) -> None:
         """Check the other pages that the commit of `state` has freed, and bring the table up to date."""
         written, freed = pages_of_commit(self._state, self._page, state, read, self._table.is_free)

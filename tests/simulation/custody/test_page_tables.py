@@ -3,7 +3,7 @@
 import asyncio
 from pathlib import Path
 from random import Random
-from unittest.mock import patch
+from unittest.mock import AsyncMock, patch
 
 import pytest
 
@@ -12,9 +12,11 @@ from tests.simulation.harness.replicas import checkpointed
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from tests.simulation.swarm.thresholds import lowered
 from tests.support.damage.pages import Pages, damaged, put_back
-from trizone.storagenode.replicas.health import HealthState
+from trizone.storagenode.replicas.health import Damage, HealthState
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.checkpoints.table_files import FILE_NAMES
+from trizone.storagenode.transfer.fetch import FetchOutcome
+from trizone.storagenode.transfer.installer import Installer
 from trizone.storagenode.upkeep import reopening
 
 pytestmark = pytest.mark.extended
@@ -100,6 +102,31 @@ def test_a_row_that_a_stopped_node_has_lost_is_fetched_from_a_peer(has_table):
         await scene.world.settle()
         assert fetched(scene) == [1, 0, 0]
         scene.world.check()
+
+    tell(story)
+
+
+def test_a_stale_page_that_the_row_sum_cannot_show_is_not_trusted_after_a_restart():
+    def flip_an_unused_byte(pages, key):
+        data = bytearray(pages.data)
+        data[pages.rows[key][0] + 16] ^= 1  # the header's padding
+        return data
+
+    async def story(scene, folders):
+        victim = scene.nodes[0]
+        damage_an_item(victim, folders[victim], flip_an_unused_byte)
+        with patch.object(Installer, "mend", AsyncMock(return_value=FetchOutcome.UNANSWERED)):
+            await scene.on_each(scene.start)
+            for _ in range(2):
+                await scene.wait(lambda: Damage.CHECKPOINT in scene.replica(victim).health.faults)
+                await scene.world.write(5, keys=KEYS)
+                await scene.world.rest()
+                await checkpointed(scene.replica(victim))
+                await scene.restart(victim)
+            await scene.wait(lambda: Damage.CHECKPOINT in scene.replica(victim).health.faults)
+            assert not scene.replica(victim).may_serve
+        await scene.wait(lambda: scene.replica(victim).may_serve, 120.0)
+        assert fetched(scene) == [1, 0, 0]
 
     tell(story)
 

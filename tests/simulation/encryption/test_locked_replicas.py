@@ -32,6 +32,7 @@ from trizone.storagenode.splits.children import Children
 from trizone.storagenode.splits.release import Release
 from trizone.storagenode.splits.sealing import Sealing
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.checkpoints.table_files import FILE_NAMES
 from trizone.storagenode.trimming.leases import URGENT_LEASE_S
 
 pytestmark = pytest.mark.extended
@@ -254,3 +255,28 @@ def test_a_replica_that_loses_its_keys_notices_a_hidden_row(kind):
         assert not made.cluster.failures
 
     run(1, story)
+
+
+def test_locked_stores_without_page_tables_are_verified_before_they_serve():
+    async def story(made):
+        await begin(made)
+        await put(made, "item")
+        await made.settle()
+        for name, hosted in secret_replicas(made).items():
+            await checkpointed(hosted)
+            await (member := made.node(name)).crash()
+            for path in filter(Path.exists, (Path(hosted.store.folder.path, each) for each in FILE_NAMES)):
+                member.store_disk.note_damage(path)
+                put_back(path, b"")
+        made.cluster.keys.disabled.add(KEY)
+        made.cluster.start()
+        await asyncio.sleep(5.0)
+        assert await made.put(1), "the other table does not wait"
+        assert not any(hosted.store.is_proved for hosted in secret_replicas(made).values())
+        made.cluster.keys.disabled.clear()
+        assert await until(lambda: any(hosted.serving for hosted in secret_replicas(made).values()), 30, 0.001)
+        assert all(hosted.store.is_proved for hosted in secret_replicas(made).values() if hosted.may_serve)
+        await made.settle()
+        assert "Item" in (await get(made, "item")).body
+
+    run(1, story, expected_errors=("have yet to be verified",))

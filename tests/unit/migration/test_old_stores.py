@@ -15,7 +15,7 @@ from trizone.migration.snapshot_folder import SnapshotFolder
 from trizone.replication.effects import HardState
 from trizone.storagenode.core.store_errors import StoreError
 from trizone.storagenode.log.node_log import RecoveredReplica
-from trizone.storagenode.replicas.health import WHOLE, Damage, Found, HealthState, step
+from trizone.storagenode.replicas.health import WHOLE, Damage, Found, HealthState, Unchecked, step
 from trizone.storagenode.replicas.health_file import load_healths, save_healths
 from trizone.storagenode.storage.checkpoints.record import CheckpointKind
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
@@ -145,6 +145,13 @@ def test_a_snapshot_beyond_the_log_shows_in_the_store_so_that_the_start_notices_
     node.keep_store(28, 25)
     node.keep_snapshot(31)
     assert node.convert(CUT) == 31
+
+
+def test_a_store_that_only_awaits_its_verification_does_not_give_way_to_a_snapshot(node):
+    node.keep_store(28)
+    node.keep_snapshot(20)
+    save_healths(node.disk, "data", {REPLICA: step(WHOLE, Unchecked("it has no page table"))})
+    assert node.convert(CLEAN) == 28
 
 
 @pytest.mark.parametrize(

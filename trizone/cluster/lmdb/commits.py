@@ -28,7 +28,7 @@ class CommitPages(NamedTuple):
 def pages_of_commit(
     before: FileState, former_page: ReadPage, after: FileState, read: Read, was_free: bytearray
 ) -> CommitPages:
-    """Compare two consecutive states. Raises PageFault, and on damaged pages also `struct.error` or IndexError.
+    """Compare two consecutive states. Raises PageFault, and on damaged pages also `PARSE_ERRORS`.
 
     `former_page` returns a page of the state `before`, of which `was_free` flags the free ones.
     """

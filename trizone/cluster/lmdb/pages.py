@@ -4,18 +4,20 @@ A branch or leaf has a header, the offsets of its *nodes* in key order, an unuse
 first key of a branch. A large value lies in a run of *overflow* pages, of which only the first has a header.
 
 `nodes_of` parses a whole page, and trusts none of its bytes. The functions from `node_count` on look at single nodes,
-for searches, and check nothing: on a damaged page they return nonsense, or raise `struct.error` or IndexError.
+for searches, and check nothing: on a damaged page they return nonsense, or raise `PARSE_ERRORS`.
 """
 
 import struct
 from bisect import bisect, bisect_left
 from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from itertools import pairwise, repeat
 from typing import Final, NamedTuple
 
 from trizone.cluster.lmdb.meta import HEADER_BYTES, META_PAGES, PAGE_START, FileState, PageFault, Read
 
 BRANCH, LEAF, OVERFLOW = 1, 2, 4
+PARSE_ERRORS: Final = (struct.error, IndexError)
 
 _GAP_AT: Final = struct.calcsize(PAGE_START)
 header: Final = struct.Struct(PAGE_START + "HH").unpack_from
@@ -41,6 +43,15 @@ class PageNodes(NamedTuple):
     children: list[int]
     values: list[tuple[int, int, int]]
     """The size of each value, and its offset in the page and 0, or else its first overflow page and their number."""
+
+
+@contextmanager
+def parsing() -> Iterator[None]:
+    """Raise PageFault if the block, which checks nothing, fails on a damaged page."""
+    try:
+        yield
+    except PARSE_ERRORS as error:
+        raise PageFault("a page is damaged") from error
 
 
 def kind_of(page: bytes, number: int, state: FileState) -> int:

@@ -21,6 +21,7 @@ from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.lmdb_stores import LmdbStores
 from trizone.storagenode.storage.row_sums import RowWalk
 from trizone.storagenode.storage.stop_files import LastStop
+from trizone.storagenode.storage.store import Applied, WriteBatch
 
 
 def filled(store):
@@ -95,6 +96,12 @@ def test_an_older_meta_page_is_noticed(store, tmp_path, monkeypatch):
     assert not gives_a_wrong_answer(store, answers)
     monkeypatch.setattr(CheckedFile, "require_newest", lambda *_: None)
     assert gives_a_wrong_answer(store, answers)
+
+
+def test_a_flaw_in_a_batch_is_not_taken_for_damage(store):
+    with pytest.raises(struct.error):
+        store.write(WriteBatch(Applied(5 * WRITES, items=-1)))
+    store.write(batch_at(WRITES + 1))
 
 
 @pytest.mark.parametrize(("quota", "error"), [(None, StoreBroken), (OSError(errno.EDQUOT, "quota"), StoreFull)])
