@@ -67,14 +67,15 @@ def succeed(*arguments):
 
 
 def options(data, keys, *more):
-    """The cluster has no archive, whose documents would show the tables' definitions."""
+    """The archive, whose documents show the tables' definitions, lies outside the volume."""
+    (archive := data.parents[1] / f"archive-of-{data.name}").mkdir(exist_ok=True)
     encryption = ["--encryption-key-file", str(keys)] if keys else []
     return [
         "--data",
         str(data),
         "--port",
         "0",
-        "--set=archive=none",
+        f"--set=archive={archive.as_uri()}",
         *encryption,
         *(f"--set={each}" for each in QUICK),
         *more,
