@@ -9,9 +9,9 @@ from typing import Final
 from trizone.autoadmin.consensus.state import LmdbState
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.encryption.folder_encryption import FolderEncryption
-from trizone.cluster.encryption.folder_start import RETRY_INTERVAL_S, begin_while_serving
 from trizone.cluster.encryption.folder_state import FolderState
 from trizone.cluster.features import Feature
+from trizone.cluster.folder_start import RETRY_INTERVAL_S, begin_while_serving
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.random_source import RandomSource
 

@@ -11,12 +11,14 @@ from tests.support.encrypted_tables import (
     QUICK,
     await_items,
     await_status,
+    connect,
     create,
     described,
     keys_of,
     rejection,
     under,
 )
+from tests.support.encrypting_volume import ext4_volume
 from tests.support.launching import Up, finished, running, version_at
 from tests.support.waiting import eventually
 from trizone import Cluster
@@ -61,6 +63,22 @@ def test_a_missing_default_key_is_reported_before_the_first_table_until_it_exist
         eventually(lambda: "refuses kms_default_key" in finished("status", "--endpoint", cluster.endpoint).stdout)
         kms.create_alias(AliasName="alias/late", TargetKeyId=kms.create_key()["KeyMetadata"]["KeyId"])
         eventually(lambda: finished("status", "--endpoint", cluster.endpoint).stdout.endswith("no tables yet\n"))
+
+
+def test_locked_folders_wait_for_the_default_key(kms, tmp_path):
+    key = kms.create_key()["KeyMetadata"]["Arn"]
+    settings = ("--set", f"kms_endpoint={kms.meta.endpoint_url}", "--set", f"kms_default_key={key}")
+    with ext4_volume(tmp_path) as volume:
+        options = ("--data", str(volume.path / "data"), "--port", "0", *settings)
+        with running(*options) as up:
+            create(connect(up), "orders")
+        volume.remount()
+        kms.rotate_key_on_demand(KeyId=key)
+        kms.disable_key(KeyId=key)
+        with running(*options) as up:
+            assert f"{key} is disabled" in up.line_with("waits for the key service")
+            kms.enable_key(KeyId=key)
+            await_items(connect(up), "orders")
 
 
 def test_unusable_keys_are_refused(kms, cluster):

@@ -10,10 +10,10 @@ import pytest
 from tests.support.encrypting_volume import ext4_volume
 from trizone.cluster.encryption.folder_encryption import FolderEncryption, FolderLockedError
 from trizone.cluster.encryption.folder_keys import RECORD_BYTES
-from trizone.cluster.encryption.folder_start import open_folder
 from trizone.cluster.encryption.folder_state import FolderState
 from trizone.cluster.encryption.key_file import KeyFileService
 from trizone.cluster.encryption.key_service import KeyRefusedError
+from trizone.cluster.folder_start import open_folder
 from trizone.cluster.runtime.executor import InlineExecutor
 from trizone.cluster.runtime.files import replace_file
 from trizone.cluster.runtime.local_disk import LocalDisk
