@@ -5,7 +5,7 @@ import mmap
 import os
 import struct
 import subprocess
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import pytest
@@ -40,6 +40,16 @@ class Volume:
             fcntl.ioctl(descriptor, _SHUT_DOWN, struct.pack("I", _WITHOUT_FLUSHING_THE_JOURNAL))
         finally:
             os.close(descriptor)
+
+    def fill(self):
+        """Take every free block, and return the file that holds them."""
+        with (filler := self.path / "filler").open("ab", buffering=0) as file:
+            for size in (1 << 20, 4096, 4096):
+                with suppress(OSError):
+                    while True:
+                        os.posix_fallocate(file.fileno(), os.fstat(file.fileno()).st_size, size)
+                subprocess.run(["sync", "--file-system", self.path], check=True)
+        return filler
 
     def shows(self, words):
         """Return those of the words that a thief finds in the raw bytes."""

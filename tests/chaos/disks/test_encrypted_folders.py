@@ -282,6 +282,24 @@ def test_a_disabled_key_locks_only_its_table_also_after_a_reboot(volume, data, k
 
 
 @pytest.mark.slow
+def test_a_cluster_boots_on_a_full_volume_and_writes_again_once_it_has_room(volume, data, keys):
+    with cluster(data, keys) as client:
+        fill(client)
+    filler = volume.fill()
+    volume.remount()
+    with cluster(data, keys) as client:
+        await_items(client, TABLE, 20)
+        filler.unlink()
+
+        def has_written():
+            with suppress(ClientError):
+                return client.put_item(TableName=TABLE, Item=item(20))
+
+        eventually(has_written)
+    assert volume.shows(SECRETS) == set()
+
+
+@pytest.mark.slow
 def test_processes_that_boot_without_their_keys_wait_and_say_why(volume, data, keys):
     outdated = keys.read_text()
     succeed("key", "rotate", "default", "--file", keys)

@@ -2,8 +2,6 @@
 
 import errno
 import shutil
-import subprocess
-from contextlib import suppress
 
 import pytest
 
@@ -86,7 +84,7 @@ async def test_a_lost_key_is_named_and_a_copy_saves_the_data_until_the_next_moun
     damage(path, RECORD_BYTES + 40)
     with pytest.raises(FolderLockedError, match=rf"{path}, is missing or damaged.*cp -a"):
         await unlocked(data, service)
-    subprocess.run(["cp", "-a", data, copy := volume.path / "copy"], check=True)
+    shutil.copytree(data, copy := volume.path / "copy")
     volume.remount()
     with pytest.raises(FolderLockedError, match="start on an empty data directory"):
         await unlocked(data, service)
@@ -137,24 +135,18 @@ async def test_a_rewrite_does_not_undo_a_replacement(data, service):
     assert sorted(each.name for each in data.iterdir()) == ["catalog", "folder-keys"]
 
 
-def fill(volume):
-    with (volume.path / "filler").open("wb", buffering=0) as file, suppress(OSError):
-        while True:
-            file.write(bytes(4096))
-
-
 async def test_a_full_disk_delays_the_key_and_the_rewrite_and_loses_nothing(volume, data, service):
     (path := data / "catalog").write_bytes(content := 100_000 * b"x")
     folder, _ = await unlocked(data, service)
-    fill(volume)
+    filler = volume.fill()
     with pytest.raises(OSError, check=lambda error: error.errno == errno.ENOSPC):
         await folder.begin(SystemRandom(), InlineExecutor())
-    (volume.path / "filler").unlink()
+    filler.unlink()
     await folder.begin(SystemRandom(), InlineExecutor())
-    fill(volume)
+    filler = volume.fill()
     with pytest.raises(OSError, check=lambda error: error.errno == errno.ENOSPC):
         folder.rewrite(str(path))
-    (volume.path / "filler").unlink()
+    filler.unlink()
     folder.rewrite(str(path))
     volume.remount()
     await unlocked(data, service)
