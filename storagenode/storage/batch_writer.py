@@ -1,6 +1,7 @@
 """Writes the rows of one batch into a transaction, and finds each row's part in the change of the row sum."""
 
 from collections.abc import Callable, Sequence
+from typing import Final
 
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.deflated_rows import plain_header
@@ -10,6 +11,9 @@ from trizone.storagenode.storage.memory_environment import MemoryEnvironment
 from trizone.storagenode.storage.row_form import RowForm
 from trizone.storagenode.storage.row_sums import Moved, is_summed, item_moved, row_hash
 from trizone.storagenode.storage.store import StoreBroken, WriteBatch
+
+_SUM_ROWS: Final = {layout.SUM_KEY: b"", layout.ENCRYPTION_KEY: b""}
+"""The store writes one of them after the batch."""
 
 
 class BatchWriter:
@@ -22,18 +26,16 @@ class BatchWriter:
         self._moved: Moved = []
 
     def write(self, batch: WriteBatch) -> Moved:
-        """Write all but the row sum, whose row is checked too. Each row's pages are checked before LMDB copies them."""
-        items = [(layout.ITEM + key, value) for key, value in sorted(batch.items.items())]  # neighbours share pages
+        """Write all but the row sum. Each row's pages are checked before LMDB copies them."""
+        items = {layout.ITEM + key: value for key, value in sorted(batch.items.items())}  # neighbours share pages
         others = list(layout.other_rows(batch))
-        appended: Sequence[Row] = batch.appended
-        if batch.has_blocks and items and self._sorts_last(items[0][0]):  # a bulk load in key order
-            self._append([(key, value) for key, value in items if value is not None])
-            items = []
-        keys = sorted([layout.SUM_KEY, layout.ENCRYPTION_KEY, *[key for key, _ in items], *[key for key, _ in others]])
-        self._environment.require_keys(keys, [key for key, value in (*items, *others) if value is None])
+        if batch.has_blocks and items and self._sorts_last(min(items)):  # a bulk load in key order
+            self._append([(key, value) for key, value in items.items() if value is not None])
+            items = {}
+        self._require_pages(items | dict(others) | _SUM_ROWS)
         self._write_items(items)
         self._write_others(others)
-        self._append(appended)
+        self._append(batch.appended)
         if (position := batch.forget_operation_ids_before) > 0:
             self._delete_oldest(
                 layout.OPERATION_IDS, layout.FORGOTTEN_ROWS_MAX, lambda *row: layout.last_position_of(*row) < position
@@ -43,9 +45,13 @@ class BatchWriter:
             batch.leaves_changes = self._delete_oldest(layout.CHANGE, rows_max, lambda key, _: key < end)
         return self._moved
 
-    def _write_items(self, items: list[tuple[bytes, bytes | None]]) -> None:
+    def _require_pages(self, rows: dict[bytes, bytes | None]) -> None:
+        deleted = [key for key, value in rows.items() if value is None] if None in rows.values() else ()
+        self._environment.require_keys(sorted(rows), deleted)
+
+    def _write_items(self, items: dict[bytes, bytes | None]) -> None:
         form, moved, replace, pop = self._form, self._moved, self._writing.replace, self._writing.pop
-        for key, value in items:
+        for key, value in items.items():
             if form is None:
                 before = pop(key) if value is None else replace(key, value)
             else:

@@ -20,6 +20,7 @@ MAY_IMPORT = {
     "cluster": {
         *BASE,
         *LIBRARIES,
+        "_cffi_backend",
         "aiohttp",
         "cryptography",
         "grpc",

@@ -49,7 +49,7 @@ class CheckedFile:
 
     def begin(self, *, buffers: bool = False) -> Transaction:
         """Begin a bare read transaction on the newest state."""
-        reading = self._lmdb.begin(buffers=buffers)
+        reading = self._lmdb.begin(buffers=True) if buffers else self._lmdb.begin()
         try:
             self.require_newest(reading.id())
         except PageFault:

@@ -13,7 +13,7 @@ import pytest
 from tests.chaos.harness.damaged_cluster import ADMIN, NODES, damaged_cluster
 from tests.chaos.harness.deployment import CURRENT, deployed
 from tests.support.damage import logs, pages
-from tests.support.damage.pages import WRONG_UNTIL_SCRUB, Pages, damaged, put_back
+from tests.support.damage.pages import Pages, damaged, put_back
 from tests.support.endpoint import new_table
 from tests.support.launching import finished
 from tests.support.waiting import eventually_async
@@ -94,15 +94,12 @@ async def trial(cluster, damage, role, third_lags):
         await cut_power_and_damage_log(cluster, victim, holder, older, damage, random)
     await cluster.revive()
     cluster.spawn(CURRENT, *(name for name, process in cluster.processes.items() if process.poll() in (0, -9)))
-    was_right = await cluster.reads_are_right()
+    assert await cluster.reads_are_right()
     await cluster.put(range(260, 270), "e")  # only a write meets a damaged free list
     await scrubbed(cluster, victim)
     await cluster.in_step()
     assert await cluster.reads_are_right()
     assert len(cluster.exits) <= 1
-    if not was_right:
-        assert damage in WRONG_UNTIL_SCRUB
-        return "wrong until scrub"
     if cluster.exits:
         return "waiting" if cluster.exits == [EXIT_CANNOT_START] else "repaired after a crash"
     return "repaired" if "rebuilt" in cluster.log(victim)[logged:] else "harmless"

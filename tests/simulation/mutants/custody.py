@@ -17,6 +17,7 @@ from trizone.storagenode.storage.checkpoints.record import remove_record
 from trizone.storagenode.storage.custody import Custody
 from trizone.storagenode.storage.generations import Generations
 from trizone.storagenode.storage.lmdb_generation import LmdbGeneration
+from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.transfer.installer import Installer
 from trizone.storagenode.trimming.releasing import LogReleases
 from trizone.storagenode.upkeep.checkpointing import Checkpointing
@@ -113,6 +114,7 @@ add(
     "failed first sync and kill",
     WRONG_PAGES,
     replaced(Custody, "is_trusted", lambda _self, _ids, stop: stop.trusted),
+    replaced(LmdbStore, "is_proved", True),  # it has no saved page table either, so it would be verified
 )
 add(
     "a crash loop discards the stores",

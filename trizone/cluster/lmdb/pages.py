@@ -200,7 +200,10 @@ def row_of(node: bytes) -> tuple[bytes, bytes, int, int]:
     """Return the key in a leaf's raw node, and its value and two zeros, or else the value's overflow run."""
     size, flags, key_bytes = _node(node)
     key, at = node[NODE_BYTES : NODE_BYTES + key_bytes], NODE_BYTES + key_bytes + key_bytes % 2
-    return (key, b"", *_reference(node, at)) if flags & _IN_OVERFLOW else (key, node[at : at + size], 0, 0)
+    if not flags & _IN_OVERFLOW:
+        return key, node[at : at + size], 0, 0
+    first, count = _reference(node, at)
+    return key, b"", first, count
 
 
 def first_above(page: bytes, low: int, key: bytes) -> int:
