@@ -10,6 +10,7 @@ from trizone.autoadmin.service import AutoAdmin
 from trizone.cluster.catalog.acknowledgements import ACKNOWLEDGED, EVENTS
 from trizone.cluster.catalog.splits import SPLIT_CAUSES, split_summary
 from trizone.cluster.catalog.topology import PartitionState
+from trizone.cluster.encryption.key_hiding import KeyHiding
 from trizone.cluster.wire import admin_pb2
 
 
@@ -56,6 +57,9 @@ class AutoAdminMetrics(Collector):
         yield _gauge("nodes_live", "Storage nodes that report.", self._service.live_nodes)
         yield _gauge("routers_watching", "Routers that watch the catalog.", len(self._service.routers))
         yield from self._splits()
+        keys = self._service.keys  # only the leader hears the nodes, and only a member itself knows its own volume
+        exposed = len(keys.exposed()) if self._service.serving else int(keys.hiding is KeyHiding.EXPOSED)
+        yield _gauge("volumes_exposed", "Processes with a key service whose volumes show the keys of items.", exposed)
         if self._service.serving:
             yield from self._health()
             yield self._nodes()
@@ -114,8 +118,6 @@ class AutoAdminMetrics(Collector):
         yield _gauge("tables_locked", "Tables whose key is refused.", sum(bool(each.key_refusal) for each in tables))
         problem = int(bool(self._service.keys.problem))
         yield _gauge("key_service_problem", "1 while the key service is unreachable, or gives a table no key.", problem)
-        exposed = len(self._service.keys.exposed())
-        yield _gauge("volumes_exposed", "Processes with a key service whose volumes show the keys of items.", exposed)
 
     def _splits(self) -> Iterable[Metric]:
         topology = self._service.topology

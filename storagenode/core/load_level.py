@@ -36,7 +36,7 @@ class NodeJob(Enum):
     """
 
     BACKGROUND_REQUESTS = "requests of backups, exports and loads", LoadLevel.PEERS, 0.25, 1
-    OWN_JOBS = "index backfills and checks of loaded tables", LoadLevel.PEERS, 0.25, 1
+    OWN_JOBS = "index backfills", LoadLevel.PEERS, 0.25, 1
     LIVE_COPIES = "copies of rows for splits and encryption", LoadLevel.PEERS, 0.25, 1
     SNAPSHOTS = "rebuilds, repairs, compaction and copies of rows", LoadLevel.LOADED, 1, BUSY_RATE
     SCRUB = "the scrub", LoadLevel.LOADED, 1, BUSY_RATE

@@ -92,10 +92,10 @@ class RowProbe:
             RowRange(*layout.row_range(start, b""), rows + 2, size + size // 4, reads_around=reads_around)
         )
 
-    def expect_walk(self, walk: RowWalk | None, rows: int) -> None:
-        """Expect the next slice of a walk, or the first of a new one."""
+    def expect_walk(self, walk: RowWalk, rows: int) -> None:
+        """Expect the next slice of a walk."""
         self._extent_pages_max = WALK_EXTENT_PAGES_MAX
-        self._expected += (walk or self._store.begin_walk()).lookups(rows)
+        self._expected += walk.lookups(rows)
 
     def expect_batch(self, batch: WriteBatch) -> None:
         """Expect a write, including the old rows that it deletes by the way."""

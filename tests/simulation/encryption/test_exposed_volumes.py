@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from tests.simulation.checkers.honest_status import causes_in
 from tests.simulation.checkers.replicas import topology_of
 from tests.simulation.checkers.restores import table_request
-from tests.simulation.encryption.stories import restart
+from tests.simulation.encryption.stories import KEY, restart
 from tests.simulation.harness.snapshot_cluster import TABLE, run
 from tests.support.waiting import until
 from trizone.toolkit.client.findings import ENCRYPTION
@@ -62,7 +62,7 @@ def test_a_new_cluster_creates_no_table_until_the_last_volume_is_encrypted(role)
     run(1, story, expected_errors=(REFUSAL,))
 
 
-def test_a_plain_cluster_that_gets_a_key_serves_on_and_says_that_it_stays_plain():
+def test_a_plain_cluster_that_gets_a_key_serves_on_and_gets_no_further_plain_table():
     async def story(made):
         cluster = made.cluster
         await made.start()
@@ -70,9 +70,11 @@ def test_a_plain_cluster_that_gets_a_key_serves_on_and_says_that_it_stays_plain(
         for member in (cluster.auto_admin, *cluster.nodes):
             await roll([member], is_encrypted=False)
             assert await made.put(40)
-        assert not (await made.client.call("CreateTable", table_request("other"))).error
+        chosen = {"TableName": TABLE, "SSESpecification": {"Enabled": True, "SSEType": "KMS", "KMSMasterKeyId": KEY}}
+        for operation, request in (("CreateTable", table_request("other")), ("UpdateTable", chosen)):
+            assert REFUSAL in (await made.client.call(operation, request)).body["message"]
         await asyncio.sleep(3.0)
-        assert encrypted_tables(made) == {TABLE: False, "other": False}
+        assert encrypted_tables(made) == {TABLE: False}
         assert [REFUSAL in each for each in await findings(made)] == [True]
         await roll((cluster.auto_admin, *cluster.nodes), is_encrypted=True)
         assert await until(lambda: all(encrypted_tables(made).values()), 10)

@@ -95,7 +95,7 @@ def search_for_pages(store):
 
     def forecast(probe):
         probe.expect_rows(layout.ITEM, KEYS[::8])
-        probe.expect_walk(None, 1000)
+        probe.expect_walk(store.begin_walk(), 1000)
 
     store.pages.count_checks(0, has_missed=True)
     probe = RowProbe(store, forecast)

@@ -14,7 +14,8 @@ from trizone.dynamo.table import Table
 class EncryptionStatus:
     """The state of encryption at rest.
 
-    `plain_nodes` hold unencrypted data, and `silent_nodes` may. `locked` says, by table, why its key is refused.
+    `plain_nodes` hold unencrypted data, and `silent_nodes`, which include auto-admins, may. `locked` says, by table,
+    why its key is refused.
     """
 
     plain_nodes: tuple[str, ...]

@@ -246,10 +246,10 @@ def status_of(endpoint: str, survey: Survey, launched: Sequence[ProcessRecord] =
     silent = [each for each in processes if each.role == "storagenode" and each.name not in names]
     silent += [each for each in admins if survey.members[each.address] is None]
     replicas = {replica.replica: replica for report in reports.values() for replica in report.replicas}
-    absent = tuple(each.name for each in silent if each.role == "storagenode")
     definitions = [decode_table(record.definition) for record in catalog.tables]
     answering = {address: member for address, member in members.items() if survey.members[address] is not None}
-    encryption = encryption_status(definitions, list(reports.values()), answering, absent, catalog.feature_level)
+    unheard = tuple(each.name for each in silent)
+    encryption = encryption_status(definitions, list(reports.values()), answering, unheard, catalog.feature_level)
     refusals = {text for report in reports.values() for text in report.refusals}
     refusals |= {text for member in members.values() for text in member.refusals}
     node_names = {node.node: node.name for node in catalog.nodes}

@@ -64,5 +64,6 @@ def test_during_an_upgrade_keys_count_as_readable_and_nothing_fails():
     assert claims(answers) == ("values-only", [])
 
 
-def test_a_node_that_does_not_answer_may_show_keys():
-    assert claims(encrypted_cluster().without("a2")) == ("unconfirmed", [])
+@pytest.mark.parametrize("name", ["a2", "m3"])
+def test_a_process_that_does_not_answer_may_show_keys(name):
+    assert claims(encrypted_cluster().without(name)) == ("unconfirmed", [])
