@@ -76,6 +76,7 @@ class TransferTrials:
     def _send(self, damage, random):
         """The sender's own LMDB reads nothing after the damage. A meta page is damaged as the pin has found it."""
         with closing(LmdbStore(str(self._folder), 1, 1)) as store:
+            store.prove()  # the file is still intact
             applied, environment = store.applied(), store._environment
             if damage and damage.startswith("meta"):
                 put_back(self._file, damaged(self._now, self._older, damage, random))
