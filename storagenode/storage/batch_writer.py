@@ -88,7 +88,7 @@ class BatchWriter:
     def _delete_oldest(self, kind: bytes, rows_max: int, is_old: Callable[[bytes, bytes], bool]) -> bool:
         """Delete the first rows of a kind that is not summed, while they are old. Return whether more may be left."""
         deleted: list[bytes] = []
-        self._environment.require_keys([kind])
+        self._environment.require_keys([kind], [kind])
         with self._writing.cursor() as cursor:
             found = cursor.set_range(kind)
             while found and len(deleted) < rows_max:

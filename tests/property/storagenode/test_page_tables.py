@@ -127,7 +127,7 @@ def renumber(random, now, _older):
 
 
 @pytest.mark.parametrize("damage", [revert, renumber])
-@pytest.mark.parametrize("seed", tiered(range(4), soak=range(500)))
+@pytest.mark.parametrize("seed", tiered([0, 1, 2, 328], soak=range(500)))
 def test_no_write_turns_a_damaged_page_into_a_trusted_one(tmp_path, seed, damage):
     written = Written(tmp_path, random := Random(seed))
     with closing(written.store):

@@ -95,8 +95,8 @@ class _FailingEnvironment:
     def __getattr__(self, name: str) -> Any:
         return getattr(self._real, name)
 
-    def begin(self, *, write: bool = False) -> Any:
-        return self._writing() if write else self._real.begin()
+    def begin(self, *, write: bool = False, buffers: bool = False) -> Any:
+        return self._writing() if write else self._real.begin(buffers=buffers)
 
     def sync(self, force: bool) -> None:
         self._before("sync")
