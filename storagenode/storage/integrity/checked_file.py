@@ -41,8 +41,8 @@ class CheckedFile:
         return CheckedReading(self.begin(), CheckedTree(self._read, self.table, self.state))
 
     def begin_getting(self) -> NewestRows | None:
-        """Do the same for single rows, or return None if there has never been one."""
-        if self._map is None:
+        """Do the same for single rows, or return None if the state has none."""
+        if self._map is None or not self.state.rows.depth:
             return None
         tree = CheckedTree(self._read, self.table, self.state)
         return NewestRows(self.begin(buffers=True), tree, self._map)

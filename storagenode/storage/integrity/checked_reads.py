@@ -46,9 +46,9 @@ class CheckedReading:
 
     def get(self, key: bytes, /) -> bytes | None:
         """Return the value of a row, or None."""
-        with parsing():
-            if (leaf := next(self._tree.leaves(key, 1), None)) is not None:
-                self._tree.require_value(leaf, key)
+        if self._tree.state.rows.depth:
+            with parsing():
+                self._tree.require_value(self._tree.leaf(key), key)
         value: bytes | None = self.transaction.get(key)
         return value
 
@@ -103,7 +103,7 @@ class NewestRows:
     def get(self, key: bytes) -> bytes | None:
         """Return the value of a row, or None. It may also raise `PARSE_ERRORS`."""
         if not (value := self.transaction.get(key)):  # an empty value has no address
-            next(self._tree.leaves(key, 1))
+            self._tree.leaf(key)
             return None if value is None else b""
         size = self._page_bytes
         number, offset = divmod(self._file.offset_of(value), size)

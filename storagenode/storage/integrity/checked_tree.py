@@ -24,22 +24,31 @@ class CheckedTree:
 
     def leaves(self, key: bytes, step: int) -> Iterator[bytes]:
         """Yield the leaf in which a key belongs, and then those after (1) or before (-1) it."""
-        number, depth = self.state.rows.root, self.state.rows.depth
-        path: list[tuple[bytes, int]] = []  # the branches from the root down, each with the child that was taken
-        for _ in range(depth - 1):
-            index = first_above(branch := self.page(number), 1, key) - 1  # a branch's first node has no key
-            path.append((branch, index))
-            number = child_at(branch, index)
-        if depth:
-            yield self.page(number)
-        while path:
-            branch, index = path.pop()
-            if 0 <= index + step < node_count(branch):
-                path.append((branch, index + step))
-                while len(path) < depth - 1:
-                    branch = self.page(child_at(*path[-1]))
-                    path.append((branch, 0 if step > 0 else node_count(branch) - 1))
-                yield self.page(child_at(*path[-1]))
+        if (rows := self.state.rows).depth == 1:
+            yield self.page(rows.root)
+        elif rows.depth:
+            yield from self._leaves_below(rows.root, rows.depth - 1, key, step)
+
+    def _leaves_below(self, number: int, height: int, key: bytes | None, step: int) -> Iterator[bytes]:
+        """Do the same below a branch. Without a key, begin at its first or last leaf."""
+        read, require, size = self._read, self.table.require, self._page_bytes
+        branch = self.page(number)
+        count = node_count(branch)
+        edge, end = (0, count) if step > 0 else (count - 1, -1)
+        first = edge if key is None else first_above(branch, 1, key) - 1  # a branch's first node has no key
+        for index in range(first, end, step):
+            child = child_at(branch, index)
+            if height > 1:
+                yield from self._leaves_below(child, height - 1, key if index == first else None, step)
+            else:
+                yield require(child, read(child * size, size))
+
+    def leaf(self, key: bytes) -> bytes:
+        """Return the leaf in which a key belongs. The tree must have a row."""
+        page = self.page(self.state.rows.root)
+        for _ in range(self.state.rows.depth - 1):
+            page = self.page(child_at(page, first_above(page, 1, key) - 1))
+        return page
 
     def require_value(self, leaf: bytes, key: bytes) -> None:
         """Check the overflow pages of a leaf's row, if it has that row and the row has any."""

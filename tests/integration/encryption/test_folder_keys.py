@@ -6,11 +6,12 @@ import shutil
 import pytest
 
 from tests.support.encrypting_volume import ext4_volume
+from trizone.__main__ import main
 from trizone.cluster.encryption.folder_encryption import FolderEncryption, FolderLockedError
 from trizone.cluster.encryption.folder_keys import RECORD_BYTES
 from trizone.cluster.encryption.folder_state import FolderState
 from trizone.cluster.encryption.key_file import KeyFileService
-from trizone.cluster.encryption.key_service import KeyRefusedError
+from trizone.cluster.encryption.key_service import KeyRefusedError, KeyUnreachableError
 from trizone.cluster.folder_start import open_folder
 from trizone.cluster.runtime.executor import InlineExecutor
 from trizone.cluster.runtime.files import replace_file
@@ -95,21 +96,35 @@ async def test_a_lost_key_is_named_and_a_copy_saves_the_data_until_the_next_moun
     assert (copy / "catalog").read_bytes() == b"secret"
 
 
-async def test_a_locked_folder_asks_for_the_key_service(volume, data, service):
+@pytest.mark.parametrize(("remounts", "remedy"), [(False, "cp -a"), (True, "an empty data directory")])
+async def test_an_encrypted_folder_asks_for_the_key_service(volume, data, service, remounts, remedy):
     await with_key(data, service, b"secret")
-    assert (await unlocked(data, None))[0].has_key
-    volume.remount()
-    with pytest.raises(FolderLockedError, match="set encryption_key_file or kms_endpoint"):
+    if remounts:
+        volume.remount()
+    with pytest.raises(FolderLockedError, match=f"set encryption_key_file or kms_endpoint.*{remedy}"):
         await unlocked(data, None)
 
 
-async def test_files_of_a_former_key_stay_readable(volume, data, service):
+async def test_another_key_file_is_noticed_while_a_copy_can_still_save_the_data(volume, data, service, key_file):
     await with_key(data, service, b"secret")
+    key_file.unlink()
+    assert main(["key", "create", "--file", str(key_file)]) == 0
+    with pytest.raises(KeyUnreachableError, match=r"lacks the key.*cp -a"):
+        await unlocked(data, service)
+    shutil.copytree(data, copy := volume.path / "copy")
+    volume.remount()
+    await with_key(copy, service)
+    assert (copy / "catalog").read_bytes() == b"secret"
+
+
+@pytest.mark.parametrize("name", ["catalog", "partitions.begun"])
+async def test_files_of_a_former_key_stay_readable(volume, data, service, name):
+    replace_file((await with_key(data, service))[1], str(data), name, b"secret")
     (data / "folder-keys/policy").rmdir()
     await with_key(data, service)
     volume.remount()
     await unlocked(data, service)
-    assert (len(key_files(data)), (data / "catalog").read_bytes()) == (2, b"secret")
+    assert (len(key_files(data)), (data / name).read_bytes()) == (2, b"secret")
 
 
 async def test_a_plain_draft_is_not_reused(data, service):
@@ -118,18 +133,20 @@ async def test_a_plain_draft_is_not_reused(data, service):
     assert file_state(str(data / "catalog")) is FileState.UNLOCKED
 
 
-async def test_a_rewrite_does_not_undo_a_replacement(data, service):
+@pytest.mark.parametrize("call", ["origin", "open"])
+async def test_a_rewrite_does_not_undo_a_replacement(data, service, call):
     (path := data / "catalog").write_bytes(b"old")
     folder, disk = await with_key(data, service)
     assert folder.plain_files() == [str(path)]
-    origin = disk.origin
+    original = getattr(disk, call)
 
     def replace_meanwhile(name):
-        found, disk.origin = origin(name), origin
+        setattr(disk, call, original)
+        found = original(name)
         replace_file(disk, str(data), "catalog", b"new")
         return found
 
-    disk.origin = replace_meanwhile
+    setattr(disk, call, replace_meanwhile)
     folder.rewrite(str(path))
     assert (path.read_bytes(), folder.plain_files()) == (b"new", [])
     assert sorted(each.name for each in data.iterdir()) == ["catalog", "folder-keys"]

@@ -19,7 +19,8 @@ from typing import Final
 
 from trizone.cluster.encryption.folder_keys import KEYS_FOLDER, FolderKeys, WrappedKey
 from trizone.cluster.encryption.folder_state import FolderState
-from trizone.cluster.encryption.key_service import DATA_KEY_BYTES, KeyService
+from trizone.cluster.encryption.key_file import KeyFileService
+from trizone.cluster.encryption.key_service import DATA_KEY_BYTES, KeyRefusedError, KeyService, KeyUnreachableError
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.local_disk import LocalDisk
 from trizone.cluster.runtime.random_source import RandomSource
@@ -34,6 +35,9 @@ CONTEXT_NAME: Final = "trizone:folder"
 """The table's name in a folder key's encryption context, so that a key policy for the cluster's own tables fits."""
 QUOTA_SHARE_MAX: Final = 0.5
 """A stopped process leaves its key in the kernel only while its user has used less of the quota, which is 200 keys."""
+_RESCUE: Final = "copy the data directory with cp -a before the next reboot, and start on that copy"
+_OTHER_FILES: Final = ("*", "log/*")
+"""Besides its contents, these files of a folder may have a former key."""
 _DRAFT: Final = ".new"
 _COPY_BYTES: Final = 1 << 20
 
@@ -81,7 +85,7 @@ class FolderEncryption:
         if current is not None:
             await self._add(current)
         for identifier in self._keys.identifiers():
-            if identifier != current and self._first_locked() and self._keys.read(identifier):
+            if identifier != current and self._first_locked(*_OTHER_FILES) and self._keys.read(identifier):
                 await self._add(identifier)
         if locked := self._first_locked():
             raise FolderLockedError(
@@ -94,21 +98,31 @@ class FolderEncryption:
             self.state = FolderState.WAITING
 
     async def _add(self, identifier: bytes) -> None:
-        """Unwrap a key and give it to the kernel, unless that still has it from an earlier process."""
+        """Unwrap a key and give it to the kernel.
+
+        The kernel may still have it from an earlier process. A key that cannot be unwrapped stops the start even then,
+        while the files can still be saved. Only an outage of KMS does not.
+        """
         is_added = fscrypt.has_added(self.folder, identifier)
+        remedy = _RESCUE if is_added else "start on an empty data directory"
         if (key := self._keys.read(identifier)) is None:
-            remedy = "copy the data directory with cp -a before the next reboot, and start on that copy"
             raise FolderLockedError(
                 f"The key of the data directory, {self._keys.path_of(identifier)}, is missing or damaged: restore it "
-                f"from a copy, or {remedy if is_added else 'start on an empty data directory'}."
+                f"from a copy, or {remedy}."
             )
-        if is_added:
-            return
         if self._service is None:
             raise FolderLockedError(
-                f"{self.folder} is encrypted: set encryption_key_file or kms_endpoint as on the other processes."
+                f"{self.folder} is encrypted: set encryption_key_file or kms_endpoint as on the other processes, "
+                f"or {remedy}."
             )
-        plain = await self._service.unwrap(key.master, key.wrapped, key.context)
+        try:
+            plain = await self._service.unwrap(key.master, key.wrapped, key.context)
+        except (KeyRefusedError, KeyUnreachableError) as error:
+            if not is_added:
+                raise
+            if isinstance(error, KeyUnreachableError) and not isinstance(self._service, KeyFileService):
+                return
+            raise KeyUnreachableError(f"{error} If that key is gone for good, {_RESCUE}.") from None
         try:
             fscrypt.add_key(self.folder, _kernel_key(plain))
         except OSError as error:
@@ -194,8 +208,8 @@ class FolderEncryption:
     def rewrite(self, path: str) -> None:
         """Atomically replace a file by an encrypted copy. Others may replace it meanwhile, but not write into it."""
         disk, draft = self._disk, f"{path}.encrypted{_DRAFT}"
+        origin = disk.origin(path)  # first, or it could be that of a file which has replaced the source
         with closing(disk.open(path)) as source, closing(disk.open(draft, create=True)) as copy:
-            origin = disk.origin(path)
             try:
                 copy.truncate(0)
                 for offset in range(0, source.size(), _COPY_BYTES):
@@ -210,11 +224,11 @@ class FolderEncryption:
                     disk.remove(draft)
         disk.sync_directory(os.path.dirname(path))
 
-    def _first_locked(self) -> str:
-        return next(self._files_in(FileState.LOCKED), "")
+    def _first_locked(self, *more_patterns: str) -> str:
+        return next(self._files_in(FileState.LOCKED, *more_patterns), "")
 
-    def _files_in(self, state: FileState) -> Iterator[str]:
-        for pattern in self._contents:
+    def _files_in(self, state: FileState, *more_patterns: str) -> Iterator[str]:
+        for pattern in (*self._contents, *more_patterns):
             for name in glob.glob(pattern, root_dir=self.folder):
                 path = f"{self.folder}/{name}"
                 with suppress(FileNotFoundError, PermissionError):  # it is gone, or an operator's
