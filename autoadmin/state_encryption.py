@@ -11,7 +11,7 @@ from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.encryption.folder_encryption import FolderEncryption
 from trizone.cluster.encryption.folder_state import FolderState
 from trizone.cluster.features import Feature
-from trizone.cluster.folder_start import RETRY_INTERVAL_S, begin_while_serving
+from trizone.cluster.folder_start import RETRY_INTERVAL_S, begin_while_serving, keep_key
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.random_source import RandomSource
 
@@ -40,3 +40,4 @@ async def encrypt_state(
         except OSError as error:
             _log.warning("the state in %s cannot be encrypted now: %s", folder.folder, error)
             await asyncio.sleep(RETRY_INTERVAL_S)
+    await keep_key(folder, executor)

@@ -5,7 +5,7 @@ from typing import Final
 
 from trizone.cluster.encryption.folder_state import FolderState
 from trizone.cluster.features import Feature
-from trizone.cluster.folder_start import begin_while_serving
+from trizone.cluster.folder_start import begin_while_serving, keep_key
 from trizone.cluster.runtime.random_source import RandomSource
 from trizone.storagenode.replicas.node_parts import NodeParts
 
@@ -13,7 +13,7 @@ CHECK_SECONDS: Final = 0.2
 
 
 async def get_folder_key(parts: NodeParts, random: RandomSource) -> None:
-    """Return once the folder has a key, or at once if it needs none. `encrypting.py` then rewrites its files."""
+    """Get the folder a key and keep it, or return if it needs none. `encrypting.py` rewrites the files."""
     plain, executor = parts.plain, parts.executor
     while plain.folder is not None and plain.folder_state is FolderState.WAITING:
         is_allowed = parts.topology().required_level >= Feature.ENCRYPTED_FOLDERS
@@ -23,3 +23,5 @@ async def get_folder_key(parts: NodeParts, random: RandomSource) -> None:
                 await executor.run(plain.remove_marker)
         else:
             await asyncio.sleep(CHECK_SECONDS)
+    if plain.folder is not None:
+        await keep_key(plain.folder, executor)

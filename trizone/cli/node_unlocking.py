@@ -4,6 +4,7 @@ import argparse
 import asyncio
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Final
 
 from trizone.autoadmin.consensus.state import STATE_FILE
 from trizone.cluster.encryption.folder_encryption import FolderEncryption, FolderLockedError
@@ -19,6 +20,8 @@ from trizone.errors import CommandError
 from trizone.storagenode.space.folder_contents import CONTENTS
 from trizone.toolkit.client.operator_access import settings_in
 
+_CONTENTS: Final = (*CONTENTS, STATE_FILE)
+
 
 def unlock(arguments: argparse.Namespace) -> None:
     """Unlock all folders of one process, or of a data directory of `trizone up`. One that fails stops no other."""
@@ -30,7 +33,7 @@ def unlock(arguments: argparse.Namespace) -> None:
         except CommandError as error:
             failures.append(str(error))
     if failures:
-        raise CommandError("\n".join(failures), code=1)
+        raise CommandError(" ".join(failures), code=1)
     if not folders:
         print("The kernel encrypts no file there, so nothing is locked.")
 
@@ -39,7 +42,7 @@ def unlocked_disk(folder: str, settings: Settings) -> LocalDisk:
     """Unlock a process's folder, and return a disk that creates files as that process would. Raises CommandError."""
     disk = LocalDisk()
     try:
-        if disk.exists(f"{folder}/{KEYS_FOLDER}"):
+        if _is_encrypted(Path(folder)):
             asyncio.run(_unlock(disk, folder, settings))
     except FolderLockedError as error:
         raise CommandError(str(error), code=1) from None
@@ -51,7 +54,7 @@ def unlocked_disk(folder: str, settings: Settings) -> LocalDisk:
 async def _unlock(disk: LocalDisk, folder: str, settings: Settings) -> None:
     service = key_service_of(settings, SystemClock(), SystemRandom())
     try:
-        await FolderEncryption(disk, folder, (*CONTENTS, STATE_FILE), service).unlock()
+        await FolderEncryption(disk, folder, _CONTENTS, service).unlock()
     finally:
         if service is not None:
             await service.aclose()
@@ -78,5 +81,13 @@ def _folders(data: Path, files: list[str]) -> Iterator[tuple[Path, Settings]]:
 
 def _with_keys(directory: Path) -> list[Path]:
     """Return the folders that have keys in a data directory: itself, its slots, and what was set aside in either."""
-    patterns = (KEYS_FOLDER, f"*/{KEYS_FOLDER}", f"*/*/{KEYS_FOLDER}")
-    return [keys.parent for pattern in patterns for keys in sorted(directory.glob(pattern))]
+    inner = [keys.parent for depth in ("*", "*/*") for keys in sorted(directory.glob(f"{depth}/{KEYS_FOLDER}"))]
+    return [directory, *inner] if _is_encrypted(directory) else inner
+
+
+def _is_encrypted(folder: Path) -> bool:
+    """Return whether a process's folder has keys, or has files that need the keys which it has lost."""
+    return (
+        is_dir(folder / KEYS_FOLDER)
+        or FolderEncryption(LocalDisk(), str(folder), _CONTENTS, None).has_encrypted_files()
+    )

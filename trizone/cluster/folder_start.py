@@ -19,6 +19,7 @@ WAIT_INTERVAL_S: Final = 1.0
 """Between two questions to the key service, while the start waits for it."""
 RETRY_INTERVAL_S: Final = 30.0
 """Between two tries of a running process to get a key for its folder."""
+REPAIR_INTERVAL_S: Final = 5.0
 
 _log = logging.getLogger(__name__)
 
@@ -51,7 +52,7 @@ async def _try_to_open(folder: FolderEncryption, *, is_new: bool) -> str:
     try:
         await folder.unlock()
         with suppress(OSError):
-            folder.repair_key_file()
+            folder.repair_key()
         if is_new and folder.state is FolderState.WAITING:
             try:
                 await folder.begin(SystemRandom(), InlineExecutor())
@@ -73,6 +74,14 @@ async def begin_while_serving(folder: FolderEncryption, random: RandomSource, ex
         except (KeyRefusedError, KeyUnreachableError, OSError) as error:
             _warn_of(folder, error)
             await asyncio.sleep(RETRY_INTERVAL_S)
+
+
+async def keep_key(folder: FolderEncryption, executor: BlockingExecutor) -> None:
+    """Repair the files of the folder's key, if it has one, until cancelled. After a reboot that would be too late."""
+    while folder.has_key:
+        await asyncio.sleep(REPAIR_INTERVAL_S)
+        with suppress(OSError):
+            await executor.run(folder.repair_key)
 
 
 def _warn_of(folder: FolderEncryption, error: Exception) -> None:

@@ -74,7 +74,7 @@ async def test_one_damaged_record_of_the_key_is_repaired(volume, data, service, 
     damage(path, offset)
     volume.remount()
     folder, _ = await unlocked(data, service)
-    folder.repair_key_file()
+    folder.repair_key()
     assert ((data / "catalog").read_bytes(), path.read_bytes()) == (b"secret", whole)
 
 
@@ -117,14 +117,46 @@ async def test_another_key_file_is_noticed_while_a_copy_can_still_save_the_data(
     assert (copy / "catalog").read_bytes() == b"secret"
 
 
-@pytest.mark.parametrize("name", ["catalog", "partitions.begun"])
-async def test_files_of_a_former_key_stay_readable(volume, data, service, name):
-    replace_file((await with_key(data, service))[1], str(data), name, b"secret")
-    (data / "folder-keys/policy").rmdir()
-    await with_key(data, service)
+@pytest.mark.parametrize("remounts", [False, True])
+async def test_a_folder_whose_keys_come_back_from_a_copy_keeps_its_key(volume, data, service, remounts):
+    await with_key(data, service, b"secret")
+    shutil.copytree(data / "folder-keys", saved := volume.path / "saved")
+    shutil.rmtree(data / "folder-keys")
+    saved.rename(data / "folder-keys")
+    if remounts:
+        volume.remount()
+    _, disk = await unlocked(data, service)
+    replace_file(disk, str(data), "health", b"more")
+    assert (len(key_files(data)), fscrypt.key_of(str(data / "health"))) == (1, fscrypt.key_of(str(data / "catalog")))
+
+
+@pytest.mark.parametrize("step", ["its own check", "a new file"])
+async def test_a_running_process_writes_its_deleted_key_again(volume, data, service, step):
+    folder, disk = await with_key(data, service, b"secret")
+    shutil.rmtree(data / "folder-keys")
+    if step == "a new file":
+        replace_file(disk, str(data), "health", b"more")
+    else:
+        folder.repair_key()
     volume.remount()
     await unlocked(data, service)
-    assert (len(key_files(data)), (data / name).read_bytes()) == (2, b"secret")
+    assert (data / "catalog").read_bytes() == b"secret"
+
+
+async def test_a_start_notices_deleted_keys_while_a_copy_can_still_save_the_data(data, service):
+    await with_key(data, service, b"secret")
+    shutil.rmtree(data / "folder-keys")
+    with pytest.raises(FolderLockedError, match=r"is missing or damaged.*cp -a"):
+        await unlocked(data, service)
+    assert FolderEncryption(LocalDisk(), str(data), ["catalog"], None).has_encrypted_files()
+
+
+async def test_an_emptied_folder_gets_no_key_back(data, service):
+    folder, _ = await with_key(data, service, b"secret")
+    shutil.rmtree(data / "folder-keys")
+    (data / "catalog").unlink()
+    folder.repair_key()
+    assert not any(data.iterdir())
 
 
 async def test_a_plain_draft_is_not_reused(data, service):

@@ -3,7 +3,7 @@
 Folders and names stay plain, so a file whose key the kernel lacks is never mistaken for a missing one. Only the empty
 folder `folder-keys/policy` has a policy. Each new file is created there without a name, and linked into its place.
 
-A folder without that policy, such as a copy, gets a new key. No two folders on a file system therefore share a key.
+A folder without encrypted files, such as a copy, gets a new key. No two folders on a file system therefore share a key.
 """
 
 import errno
@@ -62,7 +62,8 @@ class FolderEncryption:
         self._keys = FolderKeys(disk, folder)
         self._policy = f"{self._keys.path}/policy"
         self._identifier: bytes | None = None
-        self._renaming = threading.Lock()
+        self._key: WrappedKey | None = None
+        self._renaming, self._repairing = threading.Lock(), threading.Lock()
 
     @property
     def has_key(self) -> bool:
@@ -92,8 +93,13 @@ class FolderEncryption:
                 f"{locked} is encrypted, and {self._keys.path} lacks its key: "
                 "restore that folder from a copy, or start on an empty data directory."
             )
+        # The kernel may still have a key whose file or policy was deleted, and would forget it at the next reboot.
+        used = {fscrypt.key_of(path) for path in self._files_in(FileState.UNLOCKED)} - {current}
+        for identifier in sorted(filter(None, used)):
+            await self._add(identifier)
+            current = current or identifier
         if current is not None:
-            self._use(current)
+            self._use(current, self._keys.read(current))
         elif self._service is not None:
             self.state = FolderState.WAITING
 
@@ -133,10 +139,26 @@ class FolderEncryption:
                 "raise kernel.keys.maxkeys and kernel.keys.maxbytes with sysctl, or reboot."
             ) from None
 
-    def repair_key_file(self) -> None:
-        """Write the file of the folder's key again if one of its two records is damaged."""
-        if self._identifier is not None and (key := self._keys.read(self._identifier)):
-            self._keys.save(self._identifier, key)
+    def repair_key(self) -> None:
+        """Write the file and the policy of the folder's key again if they are damaged or gone, and files need them."""
+        if self._identifier is None or self._key is None:
+            return
+        with self._repairing:
+            is_whole = self._has_policy() and self._keys.is_whole(self._identifier, self._key)
+            if not is_whole and any(self._files_in(FileState.UNLOCKED, *_OTHER_FILES)):  # else the folder was emptied
+                _log.warning("the key in %s was damaged or deleted, and is written again", self._keys.path)
+                self._save(self._identifier, self._key)
+
+    def _has_policy(self) -> bool:
+        return self._disk.exists(self._policy) and fscrypt.key_of(self._policy) is not None
+
+    def _save(self, identifier: bytes, key: WrappedKey) -> None:
+        """Make the key durable, and only then the policy that uses it."""
+        self._disk.make_directory(self._policy)
+        self._disk.sync_directory(self.folder)
+        self._keys.save(identifier, key)
+        fscrypt.set_policy(self._policy, identifier)
+        self._disk.sync_directory(self._policy)
 
     async def begin(self, random: RandomSource, executor: BlockingExecutor) -> None:
         """Give a WAITING folder a key, and encrypt new files from now on. Raises the key service's errors too."""
@@ -149,14 +171,9 @@ class FolderEncryption:
         await executor.run(partial(self._install, key, plain))
 
     def _install(self, key: WrappedKey, plain: bytes) -> None:
-        """Make the key durable, and only then the policy that uses it."""
         disk, identifier = self._disk, fscrypt.add_key(self.folder, _kernel_key(plain))
         try:
-            disk.make_directory(self._policy)
-            disk.sync_directory(self.folder)
-            self._keys.save(identifier, key)
-            fscrypt.set_policy(self._policy, identifier)
-            disk.sync_directory(self._policy)
+            self._save(identifier, key)
             fscrypt.create_encrypted(self._policy, trial := f"{self._policy}/trial")  # the kernel may lack the cipher
             disk.remove(trial)
         except OSError:
@@ -167,11 +184,11 @@ class FolderEncryption:
             with suppress(OSError):
                 fscrypt.remove_key(self.folder, identifier)
             raise
-        self._use(identifier)
+        self._use(identifier, key)
 
-    def _use(self, identifier: bytes) -> None:
+    def _use(self, identifier: bytes, key: WrappedKey | None) -> None:
         self._disk.create_file, self._disk.guard_rename = self._create, self._guard_rename
-        self._identifier, self.state = identifier, FolderState.MOVING
+        self._identifier, self._key, self.state = identifier, key, FolderState.MOVING
 
     def lock_if_keys_are_scarce(self) -> None:
         """Take the key from the kernel if clusters that came and went have used much of their user's quota."""
@@ -191,6 +208,9 @@ class FolderEncryption:
             if not (path.endswith(_DRAFT) and fscrypt.file_state(path) is FileState.PLAIN):
                 return
             self._disk.remove(path)  # a failed `replace_file` has left it
+        if not self._has_policy() and self._identifier is not None and self._key is not None:
+            with self._repairing:
+                self._save(self._identifier, self._key)
         try:
             fscrypt.create_encrypted(self._policy, path)
         except OSError as error:
@@ -223,6 +243,11 @@ class FolderEncryption:
                 with suppress(FileNotFoundError):
                     disk.remove(draft)
         disk.sync_directory(os.path.dirname(path))
+
+    def has_encrypted_files(self) -> bool:
+        """Return whether the kernel encrypts any of the folder's contents. It needs no `unlock`."""
+        states = (FileState.LOCKED, FileState.UNLOCKED)
+        return fscrypt.can_encrypt(self.folder) and any(any(self._files_in(state)) for state in states)
 
     def _first_locked(self, *more_patterns: str) -> str:
         return next(self._files_in(FileState.LOCKED, *more_patterns), "")

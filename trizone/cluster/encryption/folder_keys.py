@@ -50,12 +50,19 @@ class FolderKeys:
         content = read_file(self._disk, self.path_of(identifier)) or b""
         return _decoded(content[:RECORD_BYTES]) or _decoded(content[RECORD_BYTES:])
 
+    def is_whole(self, identifier: bytes, key: WrappedKey) -> bool:
+        """Return whether a key's file has both of its records. Raises OSError."""
+        return read_file(self._disk, self.path_of(identifier)) == _encoded(key)
+
     def save(self, identifier: bytes, key: WrappedKey) -> None:
         """Durably write a key's file, unless it is whole. Raises OSError."""
-        body = msgspec.json.encode(key)
-        content = 2 * (_HEAD.pack(crc32(body), len(body)) + body).ljust(RECORD_BYTES, b"\0")
-        if read_file(self._disk, self.path_of(identifier)) != content:
-            replace_file(self._disk, self.path, identifier.hex(), content)
+        if not self.is_whole(identifier, key):
+            replace_file(self._disk, self.path, identifier.hex(), _encoded(key))
+
+
+def _encoded(key: WrappedKey) -> bytes:
+    body = msgspec.json.encode(key)
+    return 2 * (_HEAD.pack(crc32(body), len(body)) + body).ljust(RECORD_BYTES, b"\0")
 
 
 def _decoded(record: bytes) -> WrappedKey | None:

@@ -13,7 +13,7 @@ from trizone.operator_tools.launcher.options import UpOptions
 from trizone.toolkit.local.ports import ALL_ADDRESSES
 from trizone.toolkit.terminal.text import command_line, counted
 
-ALL_HIDDEN = "The disk hides both the values and the keys of items."
+ALL_HIDDEN = "The disk hides both the values and the keys of items, once `trizone tables` says `on`."
 VALUES_HIDDEN = "The disk hides the values of items, but their keys stay readable. See `trizone manual encryption`."
 
 

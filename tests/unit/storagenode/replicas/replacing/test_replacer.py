@@ -51,7 +51,8 @@ def start_copy(node, hosted, cause, build_s=0):
         generation = stores.stage(*ids)
         generation.append_rows(sorted(stored_rows(hosted.store).items()))
         await asyncio.sleep(build_s)
-        return Staged(generation, generation.open())
+        (store := generation.open()).prove()
+        return Staged(generation, store)
 
     return asyncio.create_task(node.parts.replacer.replace(hosted, Replacement(cause, build, lambda: True)))
 
