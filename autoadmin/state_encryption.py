@@ -10,8 +10,8 @@ from trizone.autoadmin.consensus.state import LmdbState
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.encryption.folder_encryption import FolderEncryption
 from trizone.cluster.encryption.folder_state import FolderState
+from trizone.cluster.encryption.folder_upkeep import RETRY_INTERVAL_S, begin_while_serving, keep_key
 from trizone.cluster.features import Feature
-from trizone.cluster.folder_start import RETRY_INTERVAL_S, begin_while_serving, keep_key
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.cluster.runtime.random_source import RandomSource
 

@@ -4,8 +4,8 @@ import asyncio
 from typing import Final
 
 from trizone.cluster.encryption.folder_state import FolderState
+from trizone.cluster.encryption.folder_upkeep import begin_while_serving, keep_key
 from trizone.cluster.features import Feature
-from trizone.cluster.folder_start import begin_while_serving, keep_key
 from trizone.cluster.runtime.random_source import RandomSource
 from trizone.storagenode.replicas.node_parts import NodeParts
 

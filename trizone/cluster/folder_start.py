@@ -1,4 +1,4 @@
-"""Unlocks a service's data folder at its start, and gives the folder its key when it may have one."""
+"""Unlocks a service's data folder at its start, and gives a new folder its key."""
 
 import asyncio
 import logging
@@ -8,18 +8,16 @@ from typing import Final
 
 from trizone.cluster.encryption.folder_encryption import FolderEncryption, FolderLockedError
 from trizone.cluster.encryption.folder_state import FolderState
+from trizone.cluster.encryption.folder_upkeep import warn_of
 from trizone.cluster.encryption.key_service import KeyRefusedError, KeyUnreachableError
 from trizone.cluster.monitoring.status_server import StatusServer
 from trizone.cluster.monitoring.telemetry import process_registry
 from trizone.cluster.process import StartError
-from trizone.cluster.runtime.executor import BlockingExecutor, InlineExecutor
-from trizone.cluster.runtime.random_source import RandomSource, SystemRandom
+from trizone.cluster.runtime.executor import InlineExecutor
+from trizone.cluster.runtime.random_source import SystemRandom
 
 WAIT_INTERVAL_S: Final = 1.0
 """Between two questions to the key service, while the start waits for it."""
-RETRY_INTERVAL_S: Final = 30.0
-"""Between two tries of a running process to get a key for its folder."""
-REPAIR_INTERVAL_S: Final = 5.0
 
 _log = logging.getLogger(__name__)
 
@@ -57,32 +55,9 @@ async def _try_to_open(folder: FolderEncryption, *, is_new: bool) -> str:
             try:
                 await folder.begin(SystemRandom(), InlineExecutor())
             except (KeyRefusedError, OSError) as error:  # such a process has always started
-                _warn_of(folder, error)
+                warn_of(folder, error)
     except (KeyRefusedError, KeyUnreachableError) as error:
         return f"The process waits for the key service, to unlock its data directory {folder.folder}: {error}"
     except OSError as error:
         raise FolderLockedError(f"The data directory {folder.folder} cannot be unlocked: {error}.") from error
     return ""
-
-
-async def begin_while_serving(folder: FolderEncryption, random: RandomSource, executor: BlockingExecutor) -> None:
-    """Return once the folder is no longer WAITING for its key."""
-    while folder.state is FolderState.WAITING:
-        try:
-            await folder.begin(random, executor)
-            _log.info("the kernel now encrypts new files in %s, and older ones are rewritten", folder.folder)
-        except (KeyRefusedError, KeyUnreachableError, OSError) as error:
-            _warn_of(folder, error)
-            await asyncio.sleep(RETRY_INTERVAL_S)
-
-
-async def keep_key(folder: FolderEncryption, executor: BlockingExecutor) -> None:
-    """Repair the files of the folder's key, if it has one, until cancelled. After a reboot that would be too late."""
-    while folder.has_key:
-        await asyncio.sleep(REPAIR_INTERVAL_S)
-        with suppress(OSError):
-            await executor.run(folder.repair_key)
-
-
-def _warn_of(folder: FolderEncryption, error: Exception) -> None:
-    _log.warning("%s gets no key of its own yet, so its files show the keys of items: %s", folder.folder, error)
