@@ -57,10 +57,10 @@ class CheckedReading:
 
         LMDB's cursor enters a leaf only after that leaf has passed.
         """
-        tree, rows = self._tree, None
+        tree, rows, step, index = self._tree, None, -1 if reverse else 1, -1
         inline_max = inline_bytes_max(tree.state.page_bytes)
         try:
-            for leaf in tree.leaves(high, -1) if reverse else tree.leaves(low, 1):
+            for leaf in tree.leaves(high if reverse else low, step):
                 edge = key_at(leaf, 0 if reverse else node_count(leaf) - 1)  # the key at which the cursor leaves it
                 if rows is None:
                     if edge >= high if reverse else edge < low:
@@ -71,7 +71,7 @@ class CheckedReading:
                     if not low <= key < high:
                         return
                     if len(key) + len(value) > inline_max:
-                        tree.require_value(leaf, key)
+                        index = tree.require_value(leaf, key, index + step)  # large rows often follow each other
                     yield (key[skipped:], value) if skipped else row
                     if key == edge:
                         break

@@ -50,14 +50,23 @@ class CheckedTree:
             page = self.page(child_at(page, first_above(page, 1, key) - 1))
         return page
 
-    def require_value(self, leaf: bytes, key: bytes) -> None:
-        """Check the overflow pages of a leaf's row, if it has that row and the row has any."""
-        if (index := first_above(leaf, 0, key) - 1) >= 0 and key_at(leaf, index) == key:
-            size, first = value_at(leaf, index)
-            if first:
-                self.require_overflow(first, size)
+    def require_value(self, leaf: bytes, key: bytes, guess: int = -1) -> int:
+        """Check the overflow pages of a leaf's row, if it has that row and the row has any. Return the row's index.
+
+        A right `guess` of that index saves a search.
+        """
+        index = guess
+        if not (0 <= index < node_count(leaf) and key_at(leaf, index) == key):
+            index = first_above(leaf, 0, key) - 1
+            if index < 0 or key_at(leaf, index) != key:
+                return -1
+        size, first = value_at(leaf, index)
+        if first:
+            self.require_overflow(first, size)
+        return index
 
     def require_overflow(self, first: int, size: int) -> None:
         """Check the pages of a large value."""
-        for number in range(first, first + overflow_pages(size, self._page_bytes)):
-            self.page(number)
+        read, require, page_bytes = self._read, self.table.require, self._page_bytes
+        for number in range(first, first + overflow_pages(size, page_bytes)):
+            require(number, read(number * page_bytes, page_bytes))
