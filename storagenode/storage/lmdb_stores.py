@@ -25,7 +25,7 @@ from trizone.storagenode.storage.checkpoints.record import (
     uncache_store,
 )
 from trizone.storagenode.storage.generations import Generations, Judge
-from trizone.storagenode.storage.integrity.checked_file import matches_saved_table
+from trizone.storagenode.storage.integrity.checked_file import UnreadablePage, matches_saved_table
 from trizone.storagenode.storage.large_stores import LargeStores
 from trizone.storagenode.storage.lmdb_generation import LmdbGeneration
 from trizone.storagenode.storage.lmdb_store import LmdbStore
@@ -159,9 +159,11 @@ class LmdbStores:
             return 0
 
     def matches_table(self, partition: int, replica: int) -> bool:
-        """Compare a closed store's pages with its page table; False if it has none. Raises PagesAltered."""
+        """Compare a closed store's pages with its page table; False if it has none. Raises StoreBroken."""
         try:
             return matches_saved_table(self._disk, self._path(partition, replica))
+        except UnreadablePage as fault:
+            raise StoreBroken(str(fault)) from fault
         except PageFault as fault:
             raise PagesAltered(str(fault)) from fault
 

@@ -145,8 +145,11 @@ class Reopening:
         """Open the store at its checkpoint. If pages differ from their table, only its rows tell how bad that is."""
         parts, ids = self._parts, (hosted.partition_id, hosted.replica.replica)
         opening = partial(reopened.open, parts.custody, ids)
+        if hosted.health.is_only_unchecked:
+            with suppress(PagesAltered):  # only the disk can condemn the store
+                return await parts.executor.run(partial(opening, trusts_cache=True))
         try:
-            return await parts.executor.run(partial(opening, trusts_cache=hosted.health.is_only_unchecked))
+            return await parts.executor.run(opening)
         except PagesAltered as error:
             hosted.lifecycle.change_health(Altered(str(error)))
         return await parts.executor.run(partial(opening, trusts_cache=True, ignores_table=True))

@@ -18,6 +18,10 @@ from trizone.storagenode.storage.integrity.page_table import PageTable
 from trizone.storagenode.storage.store_folder import StoreFolder
 
 
+class UnreadablePage(PageFault):
+    """The disk has failed to read a page, which may yet be intact."""
+
+
 class CheckedFile:
     """The checks of one environment, for its writer thread. The methods raise PageFault and `lmdb.Error`."""
 
@@ -150,7 +154,7 @@ def _reading(file: File) -> Iterator[Read]:
     except OSError as error:
         if error.errno != errno.EIO:
             raise
-        raise PageFault(f"a page cannot be read: {error.strerror}") from None
+        raise UnreadablePage(f"a page cannot be read: {error.strerror}") from None
 
 
 def _nothing(_offset: int, _size: int) -> bytes:

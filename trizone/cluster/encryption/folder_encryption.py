@@ -146,8 +146,8 @@ class FolderEncryption:
         with self._repairing:
             is_whole = self._has_policy() and self._keys.is_whole(self._identifier, self._key)
             if not is_whole and any(self._files_in(FileState.UNLOCKED, *_OTHER_FILES)):  # else the folder was emptied
-                _log.warning("the key in %s was damaged or deleted, and is written again", self._keys.path)
                 self._save(self._identifier, self._key)
+                _log.warning("the key in %s was damaged or deleted, and has been written again", self._keys.path)
 
     def _has_policy(self) -> bool:
         return self._disk.exists(self._policy) and fscrypt.key_of(self._policy) is not None

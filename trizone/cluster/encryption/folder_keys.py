@@ -51,8 +51,11 @@ class FolderKeys:
         return _decoded(content[:RECORD_BYTES]) or _decoded(content[RECORD_BYTES:])
 
     def is_whole(self, identifier: bytes, key: WrappedKey) -> bool:
-        """Return whether a key's file has both of its records. Raises OSError."""
-        return read_file(self._disk, self.path_of(identifier)) == _encoded(key)
+        """Return whether a key's file can be read, and has both of its records."""
+        try:
+            return read_file(self._disk, self.path_of(identifier)) == _encoded(key)
+        except OSError:
+            return False
 
     def save(self, identifier: bytes, key: WrappedKey) -> None:
         """Durably write a key's file, unless it is whole. Raises OSError."""

@@ -2,7 +2,6 @@
 
 import asyncio
 import logging
-from contextlib import suppress
 from typing import Final
 
 from trizone.cluster.encryption.folder_encryption import FolderEncryption
@@ -33,8 +32,10 @@ async def keep_key(folder: FolderEncryption, executor: BlockingExecutor) -> None
     """Repair the files of the folder's key, if it has one, until cancelled. After a reboot that would be too late."""
     while folder.has_key:
         await asyncio.sleep(REPAIR_INTERVAL_S)
-        with suppress(OSError):
+        try:
             await executor.run(folder.repair_key)
+        except OSError as error:
+            _log.error("the key of %s cannot be written again, so a reboot may lose it: %s", folder.folder, error)
 
 
 def warn_of(folder: FolderEncryption, error: Exception) -> None:

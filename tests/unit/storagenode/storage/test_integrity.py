@@ -13,7 +13,7 @@ from tests.support.damage.pages import WRONG_TRANSACTIONS, Pages, change_last_tr
 from tests.support.damage.stores import KEYS, READS, WRITES, batch_at
 from tests.support.walks import verified
 from trizone.cluster.runtime.local_disk import UnsyncedDisk
-from trizone.storagenode.core.store_errors import DAMAGE, StoreBroken, StoreFull
+from trizone.storagenode.core.store_errors import DAMAGE, PagesAltered, StoreBroken, StoreFull
 from trizone.storagenode.storage import layout, lmdb_store, lmdb_walks
 from trizone.storagenode.storage.integrity.checked_file import CheckedFile
 from trizone.storagenode.storage.integrity.page_table import PageTable
@@ -148,6 +148,20 @@ def test_a_crash_costs_only_the_damaged_store(tmp_path, monkeypatch, is_unreadab
         (tmp_path / "crash").write_text(tracebacks)
         start_on(stores, LastStop.PROCESS_CRASHED, UnsyncedDisk(), tmp_path)
         assert (stores.existing(), (tmp_path / "crash").read_text()) == (left, "")
+
+
+def test_only_a_page_that_was_read_can_condemn_a_checkpoint(tmp_path, monkeypatch):
+    stores = LmdbStores(UnsyncedDisk(), f"{tmp_path}/partitions", f"{tmp_path}/trash", lambda: 0.0)
+    with filled(stores.open(1, 1)) as store:
+        store.checkpoints.begin(store.applied())()
+    with monkeypatch.context() as patched:
+        patched.setattr(PageTable, "require_file", Mock(side_effect=OSError(errno.EIO, "a bad sector")))
+        with pytest.raises(StoreBroken, check=lambda error: not isinstance(error, PagesAltered)):
+            stores.reopen(1, 1)
+    stores.reopen(1, 1).close()
+    damage(min((tmp_path / "partitions").iterdir()), drop_change_rows)
+    with pytest.raises(PagesAltered):
+        stores.reopen(1, 1)
 
 
 def test_repeated_kills_cost_only_the_damaged_store(tmp_path):
