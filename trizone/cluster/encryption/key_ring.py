@@ -166,13 +166,13 @@ class KeyRing:
 
     async def _check(self, entry: _RingEntry) -> None:
         """Unwrap the entry's keys, and call the watchers if keys have arrived or a refusal has begun or ended."""
-        before, keys = (len(entry.plain), entry.error is None), None
+        known, was_accepted, keys = len(entry.plain), entry.error is None, None
         async with self._calls:
             while keys is not entry.keys:  # it may be wrapped again meanwhile
                 keys, entry.checked = entry.keys, self._clock.boottime()
                 with suppress(KeyUnreachableError):
                     await self._unwrap(entry, keys)
-        if before != (len(entry.plain), entry.error is None):
+        if len(entry.plain) > known or was_accepted != (entry.error is None):  # `forget` is no news
             for watcher in list(self.watchers):
                 watcher()
 
