@@ -261,7 +261,7 @@ def test_a_local_index_counts_for_its_table(run):
 def test_a_backfill_that_does_not_fit_waits_until_items_are_deleted(run):
     async def story(site):
         await site.make(RUNAWAY)
-        for name in range(100):
+        for name in range(106):
             assert not await site.write(name, 30_000)
         indexes = [INDEX | {"IndexName": f"kinds{number}"} for number in range(12)]
         async with site.beside():
@@ -277,7 +277,7 @@ def test_a_backfill_that_does_not_fit_waits_until_items_are_deleted(run):
                     break
             assert not has_active_indexes(site)
             assert is_refusal(await site.write("more", 100))
-            await site.delete(range(80))
+            await site.delete(range(86))
             assert await until(lambda: has_active_indexes(site), 120, 1)
             await site.resumes()
 
