@@ -226,7 +226,10 @@ def test_damage_in_the_senders_file_is_repaired_and_does_not_spread(damage):
         assert rebuild.node(rebuild.source).upkeep.repairs.repaired == 1
         assert installed(world, rebuild.target) == 1
         assert not rebuild.node(rebuild.target).upkeep.repairs.repaired
-        assert len(rebuild.offers) <= 3  # the damaged file, the sender's own repair, and the intact file
+        # The damaged file, the sender's own repair, and the intact file. The sender stops at the damaged page, so the
+        # intact one may be offered before the hand-over, and again after it.
+        assert rebuild.offers.count(rebuild.source) <= 1
+        assert len(rebuild.offers) <= 4
 
     run_rebuild(story, expected_errors=REPAIR)
 
