@@ -75,9 +75,7 @@ class CheckedFile:
     def committing(self) -> Iterator[WriteCheck]:
         """Check the write that the block commits. If that rests on a damaged page, no later transaction begins."""
         if self._map is not None:
-            check = WriteCheck(self._read, self.table, self.state)
-            check.require_free_list()
-            yield check
+            yield (check := WriteCheck(self._read, self.table, self.state))
             self._follow(check, self._read)
             return
         with _reading(self._folder.open_data(LocalDisk().open)) as read:

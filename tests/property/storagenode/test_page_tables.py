@@ -99,6 +99,17 @@ def test_the_table_describes_the_file_after_every_write_and_every_return_to_a_ch
     written.store.close()
 
 
+def test_a_write_reads_no_page_beyond_the_end_of_a_file_that_has_reverted(tmp_path):
+    written = Written(tmp_path, Random(1))
+    with closing(written.store):
+        written.write({written.keys[0]: b"first"})
+        older = written.file.read_bytes()[: written.store.space().file]
+        written.advance(10)
+        put_back(written.file, older)
+        with pytest.raises(StoreBroken, match="lost its last transactions"):
+            written.write({written.keys[0]: b"last"})
+
+
 def test_a_scan_keeps_its_state_while_its_pages_are_freed(tmp_path):
     written = Written(tmp_path, Random(1))
     written.advance(20)
