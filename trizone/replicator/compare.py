@@ -78,8 +78,8 @@ class _Run:
     there: _Side
     mode: regions_pb2.MendRequest.Mode
     result: regions_pb2.Comparison
-    restored: tuple[str, ...]
-    """The regions whose rows may have been built on stale items."""
+    restored: set[str]
+    """The regions whose rows may have been built on stale items, as far as either side knows."""
     delivered: int = 0
     diverged: int = 0
 
@@ -118,7 +118,7 @@ class Comparer:
         name = name_for(table, entry)
         mode = _Mend.JUDGE if purpose is Purpose.REFILL else _Mend.SKIP
         here, there = _Side(reversed_name(name), is_here=True), _Side(name, is_here=False)
-        run = _Run(here, there, mode, result, restored_regions(table))
+        run = _Run(here, there, mode, result, set(restored_regions(table)))
         try:
             if purpose is Purpose.SCRUB:
                 await self._scrub(table, run)
@@ -223,6 +223,7 @@ class Comparer:
         request = regions_pb2.RowsRequest(range=range_.to_wire(), tombstones=tombstones)
         while True:
             page = await self._call(source, "Rows", request, regions_pb2.RowsReply)
+            run.restored.update(page.restored)
             delivered = [row for row in page.rows if row.stamp <= run.delivered]
             recent = [row for row in page.rows if row.stamp > run.delivered]
             won, _ = await self._mend(run, target, delivered, page.read_ms, run.mode)
@@ -241,7 +242,8 @@ class Comparer:
         """Write rows in one region. Return how many won, and those that count as deleted there. Raises PeerError."""
         won, deleted, delays = 0, [], iter(RETRY_DELAYS_S)
         while rows:
-            request = _Mend(rows=rows, read_ms=read_ms, mode=mode, delivered=run.delivered, restored=run.restored)
+            restored = sorted(run.restored)
+            request = _Mend(rows=rows, read_ms=read_ms, mode=mode, delivered=run.delivered, restored=restored)
             reply = await self._call(side, "Mend", request, regions_pb2.MendReply)
             won += reply.won
             if reply.undecided:

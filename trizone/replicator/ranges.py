@@ -13,6 +13,7 @@ from trizone.cluster.requests.pages import pages
 from trizone.cluster.wire import regions_pb2, storage_pb2
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.keys import HASH_SIZE, next_key
+from trizone.dynamo.link_states import restored_regions
 from trizone.dynamo.table import Table
 from trizone.replicator.naming import (
     NotInRegionError,
@@ -125,5 +126,6 @@ class RangeReader:
         async for page in pages(self._requests, lambda: self._named(request.table)[0], keys, read):
             if (found := page.reply.range).rows:
                 last = b"" if page.rest is None else found.rows[-1].key
-                return regions_pb2.RowsReply(rows=found.rows, after=last, read_ms=found.read_ms)
+                restored = restored_regions(self._named(request.table)[0])
+                return regions_pb2.RowsReply(rows=found.rows, after=last, read_ms=found.read_ms, restored=restored)
         return regions_pb2.RowsReply()

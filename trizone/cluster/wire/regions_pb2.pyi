@@ -213,16 +213,18 @@ class RowsRequest(_message.Message):
     def __init__(self, table: _Optional[_Union[TableName, _Mapping]] = ..., range: _Optional[_Union[Range, _Mapping]] = ..., after: _Optional[bytes] = ..., tombstones: _Optional[bool] = ...) -> None: ...
 
 class RowsReply(_message.Message):
-    __slots__ = ("rows", "after", "read_ms", "error")
+    __slots__ = ("rows", "after", "read_ms", "error", "restored")
     ROWS_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
     READ_MS_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
+    RESTORED_FIELD_NUMBER: _ClassVar[int]
     rows: _containers.RepeatedCompositeFieldContainer[_storage_pb2.RegionalRow]
     after: bytes
     read_ms: int
     error: str
-    def __init__(self, rows: _Optional[_Iterable[_Union[_storage_pb2.RegionalRow, _Mapping]]] = ..., after: _Optional[bytes] = ..., read_ms: _Optional[int] = ..., error: _Optional[str] = ...) -> None: ...
+    restored: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, rows: _Optional[_Iterable[_Union[_storage_pb2.RegionalRow, _Mapping]]] = ..., after: _Optional[bytes] = ..., read_ms: _Optional[int] = ..., error: _Optional[str] = ..., restored: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class MendRequest(_message.Message):
     __slots__ = ("table", "rows", "read_ms", "mode", "delivered", "restored")
