@@ -28,14 +28,15 @@ class SnapshotNeed:
     def after_append(self, message: Append, accepted: bool) -> Install | None:
         """Update the need after an Append was accepted or rejected, and return the snapshot to fetch, if any.
 
-        Rejecting a `lowest` Append means that the leader has trimmed entries that this replica lacks.
+        Rejecting a `lowest` Append means that the leader has trimmed entries that this replica lacks. Rejecting
+        another shows nothing: a leader probes from its log's end after each broken connection, and after its election.
         """
         if message.lowest and not accepted:
             self.wanted = max(message.previous_position, self.wanted or 0)
         elif self.wanted is None:
             return None
-        else:
-            # The leader's log may suffice now, so only missing or damaged state still needs a snapshot.
+        elif accepted:
+            # The leader's log suffices now, so only missing or damaged state still needs a snapshot.
             self.stop_catching_up()
         return None if self.wanted is None else Install(message.sender, self.wanted)
 

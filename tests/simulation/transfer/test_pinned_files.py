@@ -310,7 +310,7 @@ def take_keys(world, name):
         ([], []),
         (["source"], []),
         (["target"], [SnapshotReply.INTACT]),
-        (["source", "target"], [SnapshotReply.UNKNOWN]),
+        (["source", "target"], [SnapshotReply.INTACT]),  # by the source's page table
     ],
     ids=str,
 )

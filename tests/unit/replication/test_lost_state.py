@@ -83,6 +83,17 @@ def test_entries_that_were_loaded_for_the_lost_state_are_not_applied() -> None:
     assert node.disk.applied == 10
 
 
+def test_the_need_for_a_snapshot_outlasts_rejected_probes_and_ends_with_an_accepted_one() -> None:
+    node = following()
+    lowest = Append(2, 1, 1, 20, 1, (), 30, lowest=True, membership=Membership((1, 2, 3)))
+    from_the_end = Append(2, 1, 1, 30, 1, (), 30)
+    for append in (lowest, from_the_end):
+        node.perform(node.replica.step(append, 1.0))
+        assert node.replica.wanted_snapshot == 20
+    node.perform(node.replica.step(Append(3, 1, 2, 10, 1, entries(11, 30), 30), 2.0))
+    assert node.replica.wanted_snapshot is None
+
+
 def test_a_repair_request_persists_while_new_entries_are_applied() -> None:
     node = following()
     node.replica.snapshots.request_repair(7)
