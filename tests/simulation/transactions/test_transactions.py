@@ -8,7 +8,7 @@ import orjson
 import pytest
 
 from tests.simulation.checkers.bank import all_items, marks_left
-from tests.simulation.checkers.replicas import converged, describe, unequal_replicas
+from tests.simulation.checkers.replicas import describe, unequal_replicas, until_converged
 from tests.simulation.harness.client import SimulatedClient
 from tests.simulation.harness.cluster import Member, SimulatedCluster
 from tests.simulation.mutants.transactions import MUTANTS
@@ -81,9 +81,9 @@ async def _trial(cluster: SimulatedCluster, victim: Member, number: int) -> str:
     victim.start()
     assert await until(lambda: all(router.ready for router in cluster.routers), 5.0)
     (answer,) = await asyncio.gather(answered, return_exceptions=True)
-    assert await until(lambda: converged(cluster), 5.0), describe(cluster)
+    assert await until_converged(10, cluster), describe(cluster)
     assert await until(lambda: not marks_left(cluster), FREE_SECONDS), marks_left(cluster)
-    assert await until(lambda: converged(cluster), 5.0), describe(cluster)
+    assert await until_converged(10, cluster), describe(cluster)
     present = {name in set(_names(cluster)) for name in names}
     assert len(present) == 1, f"after {number} steps: {sorted(set(_names(cluster)))}"
     if isinstance(answer, HttpResponse):
