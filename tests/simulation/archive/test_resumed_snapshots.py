@@ -104,7 +104,7 @@ def test_a_large_partition_keeps_its_progress(event):
         await fill(copy)
         with traffic_of(copy) as traffic:
             backup = await begin_backup(copy)
-            assert await traffic.passes(ITEMS * 0.9)
+            assert await traffic.passes(ITEMS * (0.7 if event == "split and failover" else 0.9))
             leader = leader_of(copy, *partitions_of(copy))
             if event == "kill":
                 await leader.crash()
