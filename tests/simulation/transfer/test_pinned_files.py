@@ -21,6 +21,7 @@ from trizone.cluster.wire.replication_pb2 import SnapshotReply
 from trizone.storagenode.replicas import pins
 from trizone.storagenode.storage.layout import ITEM
 from trizone.storagenode.storage.lmdb_generation import LmdbGeneration
+from trizone.storagenode.transfer.calls import PIECES_MAX
 from trizone.storagenode.trimming.leases import LEASE_S
 
 pytestmark = pytest.mark.extended
@@ -198,7 +199,9 @@ def test_a_receiver_whose_disk_fills_leaves_nothing_and_tries_again(step):
         member = world.node(rebuild.target)
         with patch.object(LmdbGeneration, step, side_effect=OSError(errno.ENOSPC, "no space")) as failing:
             assert await until(lambda: failing.called, 30)
-            assert await until(lambda: not staged(member) and rebuild.source not in rebuild.lease_holders(), 1)
+            # A reply is written while the next one waits for the rate limit, for up to a second a piece.
+            seconds = 1 + (PIECES_MAX if step == "write_at" else 0)
+            assert await until(lambda: not staged(member) and rebuild.source not in rebuild.lease_holders(), seconds)
         await rebuild.finish()
         assert rebuild.offers == [rebuild.source] * 2
 
@@ -222,6 +225,7 @@ def test_damage_in_the_senders_file_is_repaired_and_does_not_spread(damage):
         world.node(rebuild.source).store_disk.note_damage(path)
         put_back(path, damaged_store(Pages(path.read_bytes()), damage))
         await rebuild.begin()
+        assert await until(lambda: rebuild.node(rebuild.source).upkeep.repairs.repaired, 120)  # it may end last
         await rebuild.finish()
         assert rebuild.node(rebuild.source).upkeep.repairs.repaired == 1
         assert installed(world, rebuild.target) == 1
