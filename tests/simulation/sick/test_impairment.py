@@ -6,7 +6,7 @@ from contextlib import AsyncExitStack
 
 import pytest
 
-from tests.simulation.checkers.replicas import replicas_of
+from tests.simulation.checkers.replicas import apply_as_a_read_would, replicas_of
 from tests.simulation.faults.sickness import SICKNESSES, busiest, slow_disk, slow_links, starved
 from tests.simulation.scenarios.scenario import make_table
 from tests.simulation.sick.stories import definition, run
@@ -160,7 +160,9 @@ def test_a_slow_node_gets_no_new_replica_while_its_zone_has_another():
     run(story, zones=(2, 1, 1), partitions=1)
 
 
-def has_three_current_stores(ward):
+async def has_three_current_stores(ward):
+    apply_as_a_read_would(ward.cluster)
+    await asyncio.sleep(0)  # the nodes' turn
     applied = [[each.partition.applied.position for each in members] for members in replicas_of(ward.cluster).values()]
     return all(positions.count(max(positions)) == 3 for positions in applied)
 
@@ -172,11 +174,11 @@ def test_a_hung_node_is_replaced_after_replace_after(zones, sync_s):
         hung = busiest(ward.cluster.nodes[: zones[0]])
         async with slow_disk(sync_s, ward.cluster, hung):
             await ward.write_for(18, pause_s=1)
-            assert not has_three_current_stores(ward)
+            assert not await has_three_current_stores(ward)
             assert "degraded" in {each.state for each in (await ward.status()).partitions}
             await ward.write_for(22, pause_s=1)
             await asyncio.sleep(1)
-            assert has_three_current_stores(ward)
+            assert await has_three_current_stores(ward)
         await ward.settle(60)
         assert await ward.count() == ward.written
 
@@ -191,7 +193,7 @@ def test_a_hung_spare_blocks_no_repair():
             await holder.crash()
             await ward.write_for(35, pause_s=1)
             await asyncio.sleep(1)
-            assert has_three_current_stores(ward)
+            assert await has_three_current_stores(ward)
 
     run(story, zones=(3, 1, 1), partitions=1, replace_after=10.0)
 
