@@ -39,8 +39,9 @@ BOUNDED = {
     *("Positions.epochs", "Positions.locations", "Log._epochs", "Log._starts"),  # both lines: by the log
     "Positions.spilled",  # by the log
     "EventLog.events",  # by a count
-    "LmdbEnvironment._copies",  # one for each store
-    *("Routes.leaders", "Routes._epochs"),  # by twice the live partitions
+    "Environment._copies",  # one for each store
+    "PageTable.checksums",  # by the file of a live store. A table that outlives its store is still counted.
+    *("Routes.leaders", "Routes._epochs", "EventLog._leaders"),  # by twice the live partitions
 }
 """What grows here, but only up to a limit."""
 
