@@ -6,6 +6,7 @@ under a second, *tagged* id too, so that `deduplication.py` can tell it from a n
 Ids are kept in two generations, each of which spans 90 s of the partition's own clock (the timestamps of its entries).
 Starting a new one drops the older, so an id is remembered for at least one generation and at most two.
 Generations begin at whole multiples of 90 s, so that replicas, restarts and copies of a store agree on them.
+Only a batch that spans such a time differs: all its ids belong to the later generation.
 Only writes advance that clock, so a quiet partition forgets its ids by an entry (`upkeep/retry_expiry.py`).
 
 Setting the clock back, a *rewind*, forgets nothing, and neither does a jump back to the time before the rewind. Any

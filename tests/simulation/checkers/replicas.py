@@ -201,7 +201,7 @@ def unequal_replicas(cluster: SimulatedCluster) -> Iterator[str]:
             for name, prefix in _OF_TRANSACTIONS.items():
                 found = differences(name, _rows_with(first, prefix), _rows_with(other, prefix))
                 yield from (f"partition {partition}: {text}" for text in found)
-            if ids_of(other) != ids_of(first):
+            if not have_same_ids(first, other):
                 yield f"partition {partition}: replicas remember different operations"
             if other.store.meta(SCHEMA) != first.store.meta(SCHEMA):
                 yield f"partition {partition}: replicas differ in their schema"
@@ -241,6 +241,18 @@ def _unread_changes(hosted: HostedReplica) -> dict[bytes, bytes]:
     readers = hosted.partition.readers
     first = layout.change_key(readers.passed + 1)
     return {key: row for key, row in _rows_with(hosted, layout.CHANGE).items() if readers and key >= first}
+
+
+def have_same_ids(first: HostedReplica, other: HostedReplica) -> bool:
+    """Whether two replicas remember the same operations, apart from older ones in the oldest batch of either.
+
+    A batch that spans the start of a generation belongs to the new one as a whole, and replicas batch differently.
+    """
+    early, late = sorted((first, other), key=lambda hosted: hosted.partition.deduplication.applied.first_position)
+    remembered, start = ids_of(early), late.partition.deduplication.applied.first_position
+    spanning = next((row for row in early.store.operation_ids() if row.positions[-1] >= start), None)
+    extra = range(spanning.positions[0], start) if spanning else ()
+    return {id_: position for id_, position in remembered.items() if position not in extra} == ids_of(late)
 
 
 def ids_of(hosted: HostedReplica) -> dict[int, int]:

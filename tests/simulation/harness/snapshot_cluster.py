@@ -5,7 +5,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 from unittest.mock import patch
 
-from tests.simulation.checkers.replicas import converged, describe, ids_of, replicas_of
+from tests.simulation.checkers.replicas import converged, describe, have_same_ids, replicas_of
 from tests.simulation.harness.client import SimulatedClient
 from tests.simulation.harness.cluster import NodeMember, SimulatedCluster
 from tests.simulation.harness.noticed import noticed_errors
@@ -121,9 +121,7 @@ class SnapshotCluster:
     def check(self) -> None:
         """Replicas are equal row by row, and nothing acknowledged is missing. Once it is settled."""
         for partition, members in replicas_of(self.cluster).items():
-            first, *others = [contents(hosted) for hosted in members]
-            for other in others:
-                assert other == first, f"replicas of partition {partition} differ"
+            assert are_equal(*members), f"replicas of partition {partition} differ"
         assert not self.cluster.failures
 
     async def check_items(self) -> None:
@@ -137,11 +135,15 @@ class SnapshotCluster:
             assert number <= found <= self._number, f"{key} holds {found}, and {number} was acknowledged"
 
 
-def contents(hosted: HostedReplica) -> tuple[object, ...]:
-    """Every row that a replica must have in common with the others."""
+def are_equal(first: HostedReplica, *others: HostedReplica) -> bool:
+    """Whether replicas have every row in common that they must."""
+    return all(_contents(other) == _contents(first) and have_same_ids(first, other) for other in others)
+
+
+def _contents(hosted: HostedReplica) -> tuple[object, ...]:
     store = hosted.store
     rows = list(store.scan(b"", b""))
-    return rows, store.meta(SCHEMA), store.applied(), ids_of(hosted)
+    return rows, store.meta(SCHEMA), store.applied()
 
 
 def run(

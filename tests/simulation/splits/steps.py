@@ -2,7 +2,7 @@
 
 from tests.simulation.checkers.replicas import describe, replicas_of, topology_of
 from tests.simulation.harness.cluster import CLUSTER_ID
-from tests.simulation.harness.snapshot_cluster import TABLE, contents
+from tests.simulation.harness.snapshot_cluster import TABLE, are_equal
 from tests.support.waiting import until
 from trizone.cluster.wire import admin_pb2
 from trizone.storagenode.storage.row_sums import ALL, sum_of
@@ -55,7 +55,7 @@ async def finished(made, parent, partitions=2):
     await made.check_items()
     for child in active(made):
         first, second, third = replicas(made, child)
-        assert contents(first) == contents(second) == contents(third)
+        assert are_equal(first, second, third)
         assert first.store.row_sum() == second.store.row_sum() == sum_of(third.store.rows(*ALL))
         keys = [key for key, _ in first.store.scan(b"", b"")]
         assert all(key in child.keys for key in keys)

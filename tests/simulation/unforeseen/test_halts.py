@@ -7,7 +7,7 @@ import pytest
 
 from tests.simulation.faults.splits import order_split
 from tests.simulation.harness.noticed import logged_errors
-from tests.simulation.harness.snapshot_cluster import SMALL, TABLE, contents
+from tests.simulation.harness.snapshot_cluster import SMALL, TABLE, are_equal
 from tests.simulation.unforeseen.planted import (
     BAD,
     PADDING,
@@ -125,7 +125,7 @@ def test_an_error_on_one_replica_gets_one_rebuild(role, bug):
         assert await bed.ids() == {"first", POISON}
         assert await until(lambda: bed.rebuilds() and hosted.may_serve, 10)
         await bed.world.settle()
-        assert all(contents(each) == contents(hosted) for each in bed.replicas())
+        assert are_equal(hosted, *bed.replicas())
         await bed.put(f"{POISON} again", "later")
         await bed.others_work(5)
         assert (hosted.is_halted, bed.rebuilds(), len(await bed.ids())) == (True, 1, 4)
