@@ -9,7 +9,6 @@ from tests.simulation.faults.splits import order_split
 from tests.simulation.gets.shop import run
 from tests.support.waiting import until
 from trizone.cluster.monitoring.kept_requests import KeptQuery
-from trizone.cluster.runtime.cpu import CpuUse
 
 pytestmark = pytest.mark.extended
 COUNT = 12
@@ -48,23 +47,6 @@ def test_a_lone_get_is_sent_at_once_and_by_itself():
         assert sum(len(lane.unanswered) for lane in shop.router.executor._lanes.ordinary.values()) == 1
         assert asyncio.get_running_loop().time() == began
         assert (found(await answers), shop.router.gets.answered) == (items()[:1], 0)
-
-    on_one_partition(story)
-
-
-@pytest.mark.parametrize(("spare", "in_flight", "waits"), [(0.0, COUNT, True), (0.0, 4, False), (0.5, COUNT, False)])
-def test_a_group_fills_briefly_and_only_on_a_router_that_is_short_of_cpu_with_many_gets(spare, in_flight, waits):
-    async def story(shop):
-        shop.router.gets._cpu = lambda: CpuUse(0.5, spare)
-        shop.cluster.network.slow_link(shop.member.name, leader(shop).name, 0.1)
-        first = shop.send(gets(shop)[:in_flight])
-        await asyncio.sleep(0.001)
-        later = shop.send(gets(shop)[:2])
-        await asyncio.sleep(0.001)
-        assert shop.router.executor.outstanding == in_flight + (0 if waits else 2)
-        await asyncio.sleep(0.008)
-        assert shop.router.executor.outstanding == in_flight + 2
-        assert found(await first + await later) == items()[:in_flight] + items()[:2]
 
     on_one_partition(story)
 

@@ -60,6 +60,7 @@ class ConnectionHost(Protocol):
     handshakes: FailedHandshakes
     headers_max: int
     body_max: int
+    unanswered: int  # the sum of all connections' pending requests
     now: int  # the boottime in whole seconds, as of the server's last tick
     preamble: bytes  # the Server and Date header lines
     small_buffer: memoryview
@@ -136,8 +137,7 @@ class HttpConnection(asyncio.BufferedProtocol):
             self.server.handshakes.add(HandshakeCause.CLOSED, self._address)  # Node.js checks after the handshake
         self._transport = None
         self._parser = _NO_PARSER
-        _abandon(self.server, self._pending)
-        self._pending.clear()
+        self._drop_pending()
         self._release_body()
         self._unwritten = 0
         self._count_unsent()
@@ -271,6 +271,7 @@ class HttpConnection(asyncio.BufferedProtocol):
         is_http_1_0 = keep_alive and b"connection" in self._headers and parser.get_http_version() == "1.0"
         exchange = HttpExchange(self, self._headers, keep_alive, is_http_1_0)
         self._pending.append(exchange)
+        self.server.unanswered += 1
         if not exchange.keep_alive:
             self._become_discarding()
         if len(self._pending) >= PIPELINED_MAX:
@@ -314,6 +315,7 @@ class HttpConnection(asyncio.BufferedProtocol):
         transport = self._transport
         while pending and (answer := pending[0].answer) is not None:
             exchange = pending.popleft()
+            self.server.unanswered -= 1
             if transport is None:
                 continue
             is_last = answer.closes or not exchange.keep_alive or (self._state != "open" and not pending)
@@ -352,9 +354,13 @@ class HttpConnection(asyncio.BufferedProtocol):
         """Close at once."""
         if self._transport is not None:
             self._transport.abort()
-            _abandon(self.server, self._pending)
-            self._pending.clear()
+            self._drop_pending()
             self._become_discarding()
+
+    def _drop_pending(self) -> None:
+        _abandon(self.server, self._pending)
+        self.server.unanswered -= len(self._pending)
+        self._pending.clear()
 
     def look(self, now: int, request_timeout_s: int, idle_timeout_s: int) -> None:
         """Abort if the client has been too slow to send or read, or idle for too long. Called once a second."""
@@ -383,6 +389,7 @@ class HttpConnection(asyncio.BufferedProtocol):
         exchange = HttpExchange(self, self._headers, keep_alive=False, is_http_1_0=False)
         exchange.is_incomplete = True
         self._pending.append(exchange)
+        self.server.unanswered += 1
         exchange.respond(answer)
 
     def _release_body(self) -> None:

@@ -68,6 +68,7 @@ class HttpServer:
         self.small_buffer = self.large_buffer[:SMALL_READ_BYTES]
         self.headers_max = headers_max
         self.body_max = body_max
+        self.unanswered = 0  # the requests whose responses are not written yet
         self.now = 0  # the clock of timeouts: whole seconds as of the last tick, without stalls
         self._stalled_s = 0.0
         self.preamble = b""  # the Server and Date header lines

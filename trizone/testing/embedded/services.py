@@ -366,7 +366,7 @@ class Services:
             seeds=tuple(node.address for node in self.nodes),
             regions=self._regions(),
             auth="enforce" if self._known_keys else "off",
-            **{"capture_values": True, **self._storage_settings, **overrides},
+            **{"capture_values": True, "gather_seconds_max": 0.0, **self._storage_settings, **overrides},
         )
         transport = self._transport(stack)
         router = Router(

@@ -36,6 +36,20 @@ def test_a_request_in_pieces(size: int) -> None:
     assert [received.body for received in client.received] == [b"x" * 300, b"y"]
 
 
+@pytest.mark.parametrize("end", ["answers", "loss", "abort", "rejection"])
+def test_the_server_counts_each_request_until_its_end(end) -> None:
+    client = Client(hold=True)
+    client.send(post(b"1") + post(b"2") + (b"nonsense\r\n\r\n" if end == "rejection" else b""))
+    assert client.server.unanswered == 2 + (end == "rejection")
+    if end == "abort":
+        client.connection.abort()
+    if end in ("loss", "abort"):
+        client.connection.connection_lost(None)
+    client.respond(1, b"{}")
+    client.respond(0, b"{}")
+    assert client.server.unanswered == 0
+
+
 def test_a_closed_connection_leaves_no_cycle() -> None:
     client = Client()
     with cyclic_garbage() as garbage:

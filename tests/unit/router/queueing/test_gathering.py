@@ -1,0 +1,110 @@
+"""Who waits for other requests, for how long, and what that saves."""
+
+import asyncio
+from random import Random
+from statistics import mean
+
+import pytest
+
+from tests.support.simulated.virtual_loop import run_virtual
+from trizone.cluster.runtime.cpu import CpuUse
+from trizone.router.queueing.gathering import REQUESTS_MAX, Gathering
+
+SERVICE_S = 0.002
+SHORT_OF_CPU = CpuUse(0.9, 0.0)
+
+
+class Clients:
+    """Sends requests, each of which is answered `SERVICE_S` after its start."""
+
+    def __init__(self, window_s_max=0.004, cpu=CpuUse):
+        self.unanswered, self.batches, self.waits = 0, [], {False: [], True: []}
+        self.gathering = Gathering(self._start, window_s_max, lambda: self.unanswered, cpu)
+        self.random = Random(1)
+
+    def _start(self, requests):
+        loop = asyncio.get_running_loop()
+        self.batches.append(len(requests))
+        for came_at, is_write, answer in requests:
+            self.waits[is_write].append(loop.time() - came_at)
+            loop.call_later(SERVICE_S, answer.set_result, None)
+
+    async def request(self):
+        loop, is_write = asyncio.get_running_loop(), self.random.random() < 0.25
+        self.unanswered += 1
+        self.gathering.add((loop.time(), is_write, answer := loop.create_future()), is_write=is_write)
+        await answer
+        self.unanswered -= 1
+
+    async def arrive(self, rate, seconds=1.0):
+        """Send requests at random times, forget the earlier ones, and wait for all answers."""
+        self.batches, self.waits = [], {False: [], True: []}
+        async with asyncio.timeout(2 * seconds + 1), asyncio.TaskGroup() as group:
+            for _ in range(int(rate * seconds)):
+                await asyncio.sleep(self.random.expovariate(rate))
+                group.create_task(self.request())
+
+    async def take_turns(self, count, thinking_s):
+        async def client():
+            await asyncio.sleep(self.random.random() * SERVICE_S)
+            for _ in range(300):
+                await self.request()
+                if thinking_s:
+                    await asyncio.sleep(self.random.random() * thinking_s)
+
+        await asyncio.gather(*(client() for _ in range(count)))
+
+    @property
+    def longest_wait_s(self):
+        return max(self.waits[False] + self.waits[True])
+
+
+def at_rate(rate, **options):
+    async def main():
+        await clients.arrive(rate, 0.6)
+        await clients.arrive(rate)
+
+    clients = Clients(**options)
+    run_virtual(main())
+    return clients
+
+
+def test_requests_that_arrive_at_random_times_share_batches():
+    clients = at_rate(4000)
+    assert sum(clients.batches) == 4000
+    assert mean(clients.batches) > 6
+    assert max(clients.waits[False]) <= 0.00201 < max(clients.waits[True]) <= 0.00401
+
+
+def test_the_window_grows_with_the_rate_and_on_a_router_that_is_short_of_cpu_up_to_the_setting():
+    def short_of_cpu(**options):
+        return at_rate(4000, cpu=lambda: SHORT_OF_CPU, **options)
+
+    loads = at_rate(1200), at_rate(4000), short_of_cpu(window_s_max=0.003), short_of_cpu()
+    assert [max(each.waits[False]) for each in loads] == pytest.approx([0.0015, 0.002, 0.003, 0.004], rel=0.15)
+
+
+@pytest.mark.parametrize(("rate", "window_s_max"), [(400, 0.004), (4000, 0.0)], ids=["light load", "turned off"])
+def test_nothing_waits(rate, window_s_max):
+    assert at_rate(rate, window_s_max=window_s_max, cpu=lambda: SHORT_OF_CPU).longest_wait_s == 0
+
+
+@pytest.mark.parametrize(("count", "thinking_s"), [(1, 0), (7, 0), (7, 0.001), (16, 0), (200, 0)])
+def test_neither_few_clients_wait_nor_those_that_all_await_answers(count, thinking_s):
+    clients = Clients()
+    run_virtual(clients.take_turns(count, thinking_s))
+    assert clients.longest_wait_s == 0
+    assert max(clients.batches) <= REQUESTS_MAX
+
+
+def test_no_request_is_left_waiting_when_the_load_falls():
+    async def main():
+        for _ in range(10):
+            await clients.arrive(4000, 0.25 + clients.random.random() / 4)
+            await clients.arrive(300, 0.6)
+            assert clients.longest_wait_s <= 0.00401
+        await clients.arrive(300)
+
+    clients = Clients()
+    run_virtual(main())
+    assert clients.longest_wait_s == 0
