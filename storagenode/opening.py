@@ -36,6 +36,7 @@ from trizone.storagenode.replicas.node_keys import NodeKeys
 from trizone.storagenode.replicas.node_parts import NodeParts
 from trizone.storagenode.replicas.peers import Peers
 from trizone.storagenode.replicas.replacing.replacer import Replacer
+from trizone.storagenode.replicas.small_commits import SmallCommits
 from trizone.storagenode.seams import Seams
 from trizone.storagenode.space.disk_space import DiskSpace
 from trizone.storagenode.space.plain_data import PlainData
@@ -117,6 +118,7 @@ def open_parts(
         executor=seams.executor,
         room_executor=seams.room_executor or seams.executor,
         pages=pages,
+        small_commits=SmallCommits(lambda: pages.is_cold),
         level=load.level,
         space=space,
         stores=seams.stores,

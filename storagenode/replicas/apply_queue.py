@@ -21,6 +21,7 @@ from trizone.storagenode.replicas.context import ReplicaContext, ReplicaEvents
 from trizone.storagenode.replicas.health import Damage
 from trizone.storagenode.replicas.incidents import ReplicaWork
 from trizone.storagenode.replicas.pending_answers import PendingAnswers
+from trizone.storagenode.replicas.small_commits import commit_bytes
 from trizone.storagenode.replicas.waiting_rows import Read, WaitingRows, is_confined
 from trizone.storagenode.state.commands.blocks import is_block
 from trizone.storagenode.state.lineage import is_seal
@@ -53,6 +54,7 @@ class RoomSearch(Enum):
 class QueueOwner(Protocol):
     """The part of `HostedReplica` that its queue needs."""
 
+    partition_id: int
     replica: Replica
     store: LmdbStore
     partition: PartitionMachine
@@ -88,6 +90,7 @@ class ApplyQueue:
         "_replica",
         "_rows",
         "_store",
+        "_unsent_bytes",
         "answers",
         "entries",
         "gatherers",
@@ -115,6 +118,7 @@ class ApplyQueue:
         """
         self.entries: list[Entry] = []
         self._rows: WaitingRows | None = None  # of `entries`, from the first read that asks
+        self._unsent_bytes = 0  # of the entries that a large store has applied since it last asked for a write-back
         self.held: list[Entry] = []
         """Later entries, which wait for their pages (`cold_commits.py`). Their writes have not been answered."""
         self.mirrors: list[Callable[[WriteBatch], Awaitable[None]]] = []
@@ -172,6 +176,9 @@ class ApplyQueue:
             is_awaited = hosted.partition.readers.are_urgent or bool(self.watchers)
             soon = self._replica.role == "leader" and (is_awaited or not hosted.serving)
             soon |= self._context.stale_reads.active  # an injected lag counts from the apply
+            if self._store.is_known_large and not soon:
+                now, applied = self._context.clock.boottime(), self._store.applied()
+                soon = self._context.small_commits.take_turn(self._replica.replica, self.size, applied, now)
             if hosted.partition.observers and not soon:  # it is being copied, perhaps for a split that awaits its seal
                 soon = any(is_seal(entry.payload) for entry in entries)
             self._events.apply_later(hosted, soon=soon)
@@ -211,6 +218,15 @@ class ApplyQueue:
         if entries[0].position <= (position := self._store.applied().position):
             self.answers.release_up_to(position)
             self._hosted().applied_to(position)
+            if self._store.is_known_large:
+                self._note_unsent(sum(map(len, map(_payload, entries))))
+
+    def _note_unsent(self, size: int) -> None:
+        """Ask for a write-back of a large store once it has applied half a small commit, in one piece or several."""
+        self._unsent_bytes += size
+        if 2 * self._unsent_bytes >= commit_bytes(self._store.applied()):
+            self._unsent_bytes = 0
+            self._context.small_commits.on_unsent(self._hosted().partition_id)
 
     def _write_to_store(self, entries: Sequence[Entry]) -> None:
         hosted, space = self._hosted(), self._context.space

@@ -5,8 +5,8 @@ writes are slowed until the next one is durable (`replicas/pins.py`). A store is
 latest writes.
 
 One loop watches the stores. Another takes checkpoints, one at a time, so a slow sync does not hold up the first.
-Between checkpoints, it writes back the pages of stores that a bulk load fills, so that they do not reach the disk all
-at once. Other stores are left alone, since clients may soon write the same pages again.
+Between checkpoints, it writes back the pages of bulk loads and of large stores (`replicas/small_commits.py`), so that
+they do not reach the disk all at once.
 """
 
 import asyncio
@@ -58,11 +58,12 @@ class Checkpointing:
         self._touched = parts.replicas.watchlist(lambda _: False)  # lists the replicas with events since its last call
         self._seen: dict[int, _Seen] = parts.replicas.notes()
         self._due: dict[int, float] = parts.replicas.notes()  # by partition: its urgency
-        self._loaded: dict[int, Checkpoints] = parts.replicas.notes()  # the stores that await a write-back
+        self._unsent: dict[int, None] = parts.replicas.notes()  # the partitions whose stores await a write-back
         self._bounded: set[HostedReplica] = set()
         self._wanted = asyncio.Event()
         self.taken = 0
         self.last_taken_at: float | None = None
+        parts.small_commits.on_unsent = self._queue_write_back
 
     def logged_since(self, partition: int) -> int:
         """Return the bytes that the partition has logged since its last checkpoint, or since the node started."""
@@ -153,11 +154,14 @@ class Checkpointing:
             self._queue(hosted, urgency)
         self._bound(hosted, checkpoints, self._schedule.limit_bytes(live), pinned)
         if checkpoints.has_loaded:
-            self._loaded[hosted.partition_id] = checkpoints
-            self._wanted.set()
+            self._queue_write_back(hosted.partition_id)
+
+    def _queue_write_back(self, partition: int) -> None:
+        self._unsent[partition] = None
+        self._wanted.set()
 
     async def run_syncs(self) -> None:
-        """Take the checkpoints that are due, and write back loads, until cancelled.
+        """Take the checkpoints that are due, and write pages back, until cancelled.
 
         The most overdue store and the one that has waited longest take turns. A busy one is overdue again at once.
         """
@@ -176,12 +180,21 @@ class Checkpointing:
                 await self._write_back()
 
     async def _write_back(self) -> None:
-        """Send the pages of bulk loads to the disk, one store after another."""
-        for partition in list(self._loaded):
-            checkpoints, hosted = self._loaded.pop(partition, None), self._parts.replicas.get(partition)
-            if checkpoints is not None and hosted is not None and hosted.store.checkpoints is checkpoints:
+        """Send the unsynced pages of the stores that await that to the disk, one store after another."""
+        for partition in list(self._unsent):
+            self._unsent.pop(partition, None)
+            hosted = self._parts.replicas.get(partition)
+            if hosted is not None and (checkpoints := hosted.store.checkpoints) is not None:
                 with containing(hosted, ReplicaWork.CHECKPOINT):
-                    await self._await(hosted, self._parts.executor.run(checkpoints.write_back))
+                    await self._write_back_store(hosted, checkpoints)
+
+    async def _write_back_store(self, hosted: HostedReplica, checkpoints: Checkpoints) -> None:
+        parts, began_at = self._parts, self._parts.clock.boottime()
+        if checkpoints.has_loaded:
+            await self._await(hosted, parts.executor.run(checkpoints.write_back_load))
+        elif checkpoints.pins_old_state and parts.small_commits.are_allowed(began_at):
+            await self._await(hosted, parts.executor.run(checkpoints.write_back_commits))
+            parts.small_commits.note_write_back(began_at, parts.clock.boottime())
 
     async def _take(self, hosted: HostedReplica) -> None:
         checkpoints = hosted.store.checkpoints

@@ -47,7 +47,10 @@ class Inode:
                     os.pwrite(file.fileno(), self.durable[at : at + len(page)].ljust(len(page), b"\0"), at)
 
     def observe(self, path):
-        self.later = [*self.later[-VERSIONS_MAX:], path.read_bytes()]
+        self.add_version(path.read_bytes())
+
+    def add_version(self, content):
+        self.later = [*self.later[-VERSIONS_MAX:], content]
 
     def after_cut(self, random):
         versions = [self.durable, *self.later]
@@ -95,9 +98,10 @@ class WatchedFile:
     def uncache(self, _start, _end):
         self._inode.evict(self._path)
 
-    def write_back(self, _start, _end):
-        """Nothing becomes durable."""
+    def write_back(self, _start, _end, **_how):
+        """Nothing becomes durable, but a power cut may now leave the pages as they are."""
         note_disk_wait("write-back", self._path)
+        self._inode.add_version(self._file.read_at(0, self._file.size()))
 
     def allocate(self, length):
         if self._file.size() or length > _SMALL_BYTES:

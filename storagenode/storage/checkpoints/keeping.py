@@ -78,7 +78,7 @@ class Checkpoints:
         self.is_wanted = False
         """Set if the log waits for a newer checkpoint, until one begins."""
         self.has_loaded = False
-        """Set by the store when it writes a block of a bulk load, until the next `write_back`."""
+        """Set by the store when it writes a block of a bulk load, until the next `write_back_load`."""
         self.delays_resize = False
         """Set by the environment while it puts off growing its memory map, which ends the pin and so needs a sync."""
         self._disk, self._folder, self._page_bytes = disk, folder, page_bytes
@@ -216,11 +216,16 @@ class Checkpoints:
                 if previous is not pin:
                     (previous if self._pin is pin else pin).abort()
 
-    def write_back(self) -> None:
+    def write_back_load(self) -> None:
         """Send the file's unsynced pages to the disk gradually. It blocks, in any thread."""
         self.has_loaded = False
         with self._sending() as data:
             data.write_back(0, data.size())
+
+    def write_back_commits(self) -> None:
+        """Send the few unsynced pages of the last commits to the disk. It blocks, in any thread."""
+        with self._sending() as data:
+            data.write_back(0, data.size(), at_once=True)
 
     def _sync_file(self) -> None:
         with self._sending() as data:

@@ -81,7 +81,7 @@ class SimulatedFile:
     def uncache(self, _start: int, _end: int) -> None:
         """There is no page cache."""
 
-    def write_back(self, _start: int, _end: int) -> None:
+    def write_back(self, _start: int, _end: int, **_how: bool) -> None:
         """Nothing becomes durable."""
         note_disk_wait("write-back", self._path)
         self._check_open()

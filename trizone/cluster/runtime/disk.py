@@ -41,8 +41,8 @@ class File(Protocol):
         """Make all writes durable (fdatasync). After an OSError the written data cannot be trusted."""
         ...
 
-    def write_back(self, start: int, end: int) -> None:
-        """Send these bytes to the disk gradually, without making them durable. Fails as `sync` does."""
+    def write_back(self, start: int, end: int, *, at_once: bool = False) -> None:
+        """Send these bytes to the disk, in slices or at once, without making them durable. Fails as `sync` does."""
         ...
 
     def uncache(self, start: int, end: int) -> None:

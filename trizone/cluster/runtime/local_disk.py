@@ -55,9 +55,9 @@ class LocalFile:
         """Make the content and the length durable."""
         sync_data(self._descriptor)
 
-    def write_back(self, start: int, end: int) -> None:
-        """Send these bytes to the disk in slices."""
-        write_back(self._descriptor, start, end)
+    def write_back(self, start: int, end: int, *, at_once: bool = False) -> None:
+        """Send these bytes to the disk, in slices or at once."""
+        write_back(self._descriptor, start, end, at_once=at_once)
 
     def uncache(self, start: int, end: int) -> None:
         """Let these bytes leave the page cache, if they are on the disk."""
@@ -171,7 +171,7 @@ class UnsyncedFile(LocalFile):
     def sync(self) -> None:
         """Nothing: the operating system has the data."""
 
-    def write_back(self, start: int, end: int) -> None:
+    def write_back(self, start: int, end: int, *, at_once: bool = False) -> None:
         """Nothing: there is no sync that these pages could delay."""
 
 

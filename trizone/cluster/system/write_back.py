@@ -1,4 +1,4 @@
-"""Sends a file's unsynced pages to the disk in slices, during a bulk load or ahead of its sync.
+"""Sends a file's unsynced pages to the disk ahead of its sync: a few at once, and many in slices.
 
 A sync queues all of them at once, and so does the kernel when they are old. The log's next sync waits behind them: for
 200 ms behind 100 MB.
@@ -22,14 +22,14 @@ _UNSUPPORTED: Final = (errno.ENOSYS, errno.EPERM, errno.EINVAL, errno.ESPIPE, er
 _sync_file_range = c_function("sync_file_range")
 
 
-def write_back(descriptor: int, start: int, end: int) -> None:
+def write_back(descriptor: int, start: int, end: int, *, at_once: bool = False) -> None:
     """Write the pages from `start` to `end`, if the system can. This blocks, and makes nothing durable.
 
     Treat an OSError as that of a sync, because the sync that follows would not report it again.
     """
     if _sync_file_range is None:
         return
-    step = max(SLICE_BYTES, math.ceil((end - start) / SLICES_MAX))
+    step = max(SLICE_BYTES, math.ceil((end - start) / (1 if at_once else SLICES_MAX)))
     for offset in range(start, end, step):
         length = min(step, end - offset)
         if _sync_file_range(descriptor, ctypes.c_int64(offset), ctypes.c_int64(length), _WRITE_AND_WAIT):

@@ -106,7 +106,7 @@ def test_a_full_map_grows_only_once_the_caller_has_replaced_an_older_checkpoint(
 
 def test_a_failed_write_back_counts_as_a_failed_sync(store):
     with patch.object(WatchedFile, "write_back", side_effect=OSError(errno.ENOSPC, "full")), pytest.raises(StoreBroken):
-        store.checkpoints.write_back()
+        store.checkpoints.write_back_load()
     with pytest.raises(StoreBroken):
         store.checkpoints.begin()()
 
