@@ -335,6 +335,25 @@ def test_the_rows_of_an_encrypted_file_are_verified_by_whichever_node_has_the_ke
 
 
 @pytest.mark.rotating
+def test_rows_for_which_nobody_can_vouch_are_verified_when_the_keys_arrive():
+    async def story(rebuild, world):
+        await prepare_encrypted(rebuild, world)
+        await rebuild.begin(pieces=1)
+        take_keys(world, rebuild.source)
+        take_keys(world, rebuild.target)
+        with patch.object(rebuild.sender.store._environment.table, "is_proved", False):
+            assert await until(lambda: installed(world, rebuild.target), 120)
+        assert [reply.verdict for request, reply in rebuild.calls if request.wants_verdict][-1] == SnapshotReply.UNKNOWN
+        assert not replica(world, rebuild.target).store.is_proved
+        world.cluster.keys.mend()
+        assert await until(lambda: replica(world, rebuild.target).store.is_proved, 60)
+        await rebuild.finish()
+        assert rebuild.offers == [rebuild.source]
+
+    run_rebuild(story, expected_errors=("have yet to be verified",))
+
+
+@pytest.mark.rotating
 def test_a_damaged_row_does_not_spread_to_a_peer_without_the_keys():
     async def story(rebuild, world):
         await prepare_encrypted(rebuild, world)
