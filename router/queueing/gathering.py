@@ -10,7 +10,9 @@ early when the clients that were active lately all wait for answers.
 
 import asyncio
 from collections.abc import Callable
-from typing import Final
+from itertools import compress, repeat
+from operator import not_
+from typing import Final, NamedTuple
 
 from trizone.cluster.runtime.cpu import CpuUse
 
@@ -18,17 +20,43 @@ REQUESTS_MAX: Final = 32
 """So many start without further delay, so that nodes get work."""
 CLIENTS_MIN: Final = 8
 RATE_MIN: Final = 800
-"""There is no window unless so many requests were unanswered at once lately, and so many arrive in a second."""
+"""There is no window for fewer clients, or fewer requests a second."""
 WINDOW_S, FULL_RATE = 0.002, 1_600
 """The window from this rate on. It is shorter in proportion at a lower one."""
 BUSY_FACTOR: Final = 2
 """How much longer the window is while the router is short of CPU."""
 BUSY_SHARE: Final = 2 / 3
-"""Its window then ends early only once this share of the clients waits in it."""
+"""Its window then ends early once this share of the clients waits in it."""
 WRITE_WINDOWS: Final = 2
 """A message with writes costs several times as much as one with reads."""
 PERIOD_S: Final = 0.25
 """The load of one such period decides about the windows of the next."""
+CROWD_QUANTILE: Final = 0.95
+"""The clients are counted by this quantile of the unanswered requests, so that a rare burst does not count."""
+
+
+class WindowPlan(NamedTuple):
+    """A window ends after `seconds`, or once so many requests are `unanswered` (0: never), or `waiting` in it."""
+
+    seconds: float = 0.0
+    unanswered: int = 0
+    waiting: float = 0
+
+
+def plan_windows(crowds: list[int], lasting: int, elapsed_s: float, cpu: Callable[[], CpuUse]) -> WindowPlan:
+    """Return the plan after a period. `crowds` has for each of its requests how many were unanswered at its start.
+
+    `lasting` of those were under way throughout, like long polls, and stand for no client that will soon send more.
+    """
+    if (rate := len(crowds) / elapsed_s) < RATE_MIN:
+        return WindowPlan()
+    crowd = sorted(crowds)[int(CROWD_QUANTILE * len(crowds))]
+    if (clients := crowd - lasting) < CLIENTS_MIN:
+        return WindowPlan()
+    seconds = WINDOW_S * min(rate / FULL_RATE, 1)
+    if cpu().has_headroom:
+        return WindowPlan(seconds, crowd, REQUESTS_MAX)
+    return WindowPlan(BUSY_FACTOR * seconds, 0, min(BUSY_SHARE * clients, REQUESTS_MAX))
 
 
 class Gathering[Request]:
@@ -44,76 +72,73 @@ class Gathering[Request]:
         unanswered: Callable[[], int] = lambda: 0,
         cpu: Callable[[], CpuUse] = CpuUse,
     ) -> None:
-        self.waiting = 0
+        self.waiting: list[Request] = []
         self.started = 0
         """How many requests were started in this iteration of the event loop."""
         self._start = start
         self._window_s_max, self._unanswered, self._cpu = window_s_max, unanswered, cpu
-        self._reads: list[Request] = []
-        self._writes: list[Request] = []
+        self._are_writes: list[bool] = []  # for each waiting request
         self._is_due = False  # whether the waiting requests start after this iteration
+        self._plan = WindowPlan()
         self._window: asyncio.TimerHandle | None = None
         self._windows = 0  # those that have ended since writes last started
-        # What the last period has decided:
-        self._window_s, self._clients, self._is_busy = 0.0, 0, False
-        # What this one has seen, if it has begun:
-        self._period_began_at, self._period_requests, self._period_clients = 0.0, 0, 0
+        self._period_began_at, self._lasting = 0.0, 0
+        self._crowds: list[int] = []
 
     def add(self, request: Request, *, is_write: bool) -> None:
         """Start the request after this iteration of the event loop, or at the end of a window."""
-        (self._writes if is_write else self._reads).append(request)
-        self.waiting += 1
-        if not self._is_due and (self._window is None or self._is_waiting_in_vain()):
+        self.waiting.append(request)
+        self._are_writes.append(is_write)
+        if not self._is_due and (self._window is None or self._ends_early()):
             self._is_due = True
             asyncio.get_running_loop().call_soon(self._end_iteration)
-        if self.waiting >= REQUESTS_MAX:
-            self._release(with_writes=True)
+        if len(self.waiting) >= REQUESTS_MAX:  # it has ended the window, so `_end_iteration` follows
+            self._release()
 
-    def _is_waiting_in_vain(self) -> bool:
-        if self._is_busy:
-            return self.waiting >= BUSY_SHARE * self._clients
-        return self._unanswered() >= self._clients
+    def _ends_early(self) -> bool:
+        """Return whether the expected clients are all here. Beyond their number, any more may come."""
+        return len(self.waiting) >= self._plan.waiting or self._unanswered() == self._plan.unanswered
 
     def _end_iteration(self) -> None:
         self._is_due = False
-        self._release(with_writes=True)
+        self._release()
         self.started = 0
 
     def _end_window(self) -> None:
         self._window = None
         self._windows += 1
-        self._release(with_writes=self._windows >= WRITE_WINDOWS or not self._reads)
+        if self._windows >= WRITE_WINDOWS or all(self._are_writes):
+            self._release()
+        else:
+            reads = list(compress(self.waiting, map(not_, self._are_writes)))
+            self.waiting = list(compress(self.waiting, self._are_writes))
+            self._are_writes = [True] * len(self.waiting)
+            self._start_batch(reads)
         self.started = 0
 
-    def _release(self, *, with_writes: bool) -> None:
-        if not self.waiting:
-            return
-        requests, self._reads = self._reads, []
-        if with_writes:
-            requests += self._writes
-            self._writes, self._windows = [], 0
-        self.waiting -= len(requests)
+    def _release(self) -> None:
+        """Start all waiting requests, in the order of their arrival."""
+        if requests := self.waiting:
+            self.waiting, self._are_writes, self._windows = [], [], 0
+            self._start_batch(requests)
+
+    def _start_batch(self, requests: list[Request]) -> None:
         self.started += len(requests)
         if self._window_s_max:
-            self._open_window(len(requests))
+            loop = asyncio.get_running_loop()
+            self._count(len(requests), loop.time())
+            if self._window is not None:
+                self._window.cancel()
+            seconds = min(self._plan.seconds, self._window_s_max)
+            # Writes may still wait when the load has fallen.
+            self._window = loop.call_later(seconds, self._end_window) if seconds or self.waiting else None
         self._start(requests)
 
-    def _open_window(self, started: int) -> None:
-        """Count the requests that start now, and begin a new window if the load calls for one."""
-        loop = asyncio.get_running_loop()
-        self._period_requests += started
-        self._period_clients = max(self._period_clients, self._unanswered())
-        if (elapsed_s := loop.time() - self._period_began_at) >= PERIOD_S:
-            self._plan_windows(self._period_requests / elapsed_s)
-            self._period_began_at, self._period_requests, self._period_clients = loop.time(), 0, 0
-        if self._window is not None:
-            self._window.cancel()
-        is_needed = self._window_s or self.waiting  # writes may still wait when the load falls
-        self._window = loop.call_later(self._window_s, self._end_window) if is_needed else None
-
-    def _plan_windows(self, rate: float) -> None:
-        self._clients, self._window_s = self._period_clients, 0.0
-        if self._clients >= CLIENTS_MIN and rate >= RATE_MIN:
-            self._is_busy = not self._cpu().has_headroom
-            window_s = WINDOW_S * min(rate / FULL_RATE, 1) * (BUSY_FACTOR if self._is_busy else 1)
-            self._window_s = min(window_s, self._window_s_max)
+    def _count(self, starting: int, now: float) -> None:
+        """Add the requests that start now to the period, and plan the windows if it is over."""
+        crowd = self._unanswered()
+        self._crowds += repeat(crowd, starting)
+        self._lasting = min(self._lasting, crowd - starting - len(self.waiting))
+        if (elapsed_s := now - self._period_began_at) >= PERIOD_S:
+            self._plan = plan_windows(self._crowds, self._lasting, elapsed_s, self._cpu)
+            self._period_began_at, self._lasting, self._crowds = now, crowd, []

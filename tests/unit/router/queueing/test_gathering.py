@@ -15,19 +15,19 @@ SHORT_OF_CPU = CpuUse(0.9, 0.0)
 
 
 class Clients:
-    """Sends requests, each of which is answered `SERVICE_S` after its start."""
+    """Sends requests, each of which is answered `service_s` after its start."""
 
-    def __init__(self, window_s_max=0.004, cpu=CpuUse):
+    def __init__(self, window_s_max=0.004, cpu=CpuUse, service_s=SERVICE_S):
         self.unanswered, self.batches, self.waits = 0, [], {False: [], True: []}
         self.gathering = Gathering(self._start, window_s_max, lambda: self.unanswered, cpu)
-        self.random = Random(1)
+        self.random, self.service_s = Random(1), service_s
 
     def _start(self, requests):
         loop = asyncio.get_running_loop()
         self.batches.append(len(requests))
         for came_at, is_write, answer in requests:
             self.waits[is_write].append(loop.time() - came_at)
-            loop.call_later(SERVICE_S, answer.set_result, None)
+            loop.call_later(self.service_s, answer.set_result, None)
 
     async def request(self):
         loop, is_write = asyncio.get_running_loop(), self.random.random() < 0.25
@@ -80,13 +80,13 @@ def test_the_window_grows_with_the_rate_and_on_a_router_that_is_short_of_cpu_up_
     def short_of_cpu(**options):
         return at_rate(4000, cpu=lambda: SHORT_OF_CPU, **options)
 
-    loads = at_rate(1200), at_rate(4000), short_of_cpu(window_s_max=0.003), short_of_cpu()
+    loads = at_rate(1200, service_s=0.006), at_rate(4000), short_of_cpu(window_s_max=0.003), short_of_cpu()
     assert [max(each.waits[False]) for each in loads] == pytest.approx([0.0015, 0.002, 0.003, 0.004], rel=0.15)
 
 
 @pytest.mark.parametrize(("rate", "window_s_max"), [(400, 0.004), (4000, 0.0)], ids=["light load", "turned off"])
 def test_nothing_waits(rate, window_s_max):
-    assert at_rate(rate, window_s_max=window_s_max, cpu=lambda: SHORT_OF_CPU).longest_wait_s == 0
+    assert at_rate(rate, window_s_max=window_s_max, cpu=lambda: SHORT_OF_CPU, service_s=0.03).longest_wait_s == 0
 
 
 @pytest.mark.parametrize(("count", "thinking_s"), [(1, 0), (7, 0), (7, 0.001), (16, 0), (200, 0)])
@@ -95,6 +95,38 @@ def test_neither_few_clients_wait_nor_those_that_all_await_answers(count, thinki
     run_virtual(clients.take_turns(count, thinking_s))
     assert clients.longest_wait_s == 0
     assert max(clients.batches) <= REQUESTS_MAX
+
+
+@pytest.mark.parametrize("cpu", [CpuUse, lambda: SHORT_OF_CPU], ids=["spare CPU", "short of CPU"])
+@pytest.mark.parametrize(("lasting", "burst"), [(20, 0), (0, 10)], ids=["long requests", "bursts"])
+def test_few_clients_do_not_wait_beside(lasting, burst, cpu):
+    async def send_bursts():
+        for _ in range(4):
+            await asyncio.sleep(0.2)
+            await asyncio.gather(*(clients.request() for _ in range(burst)))
+
+    async def main():
+        await asyncio.sleep(1)
+        await asyncio.gather(clients.take_turns(4, 0.001), send_bursts())
+
+    clients = Clients(cpu=cpu)
+    clients.unanswered = lasting
+    run_virtual(main())
+    assert clients.longest_wait_s == 0
+
+
+def test_a_burst_in_a_window_starts_in_its_order_and_counts_for_its_iteration_only():
+    async def main():
+        await clients.arrive(4000, 0.6)
+        clients.gathering._start, numbers = started.extend, list(range(2 * REQUESTS_MAX))
+        for number in numbers:
+            clients.gathering.add(number, is_write=not number % 3)
+        assert (started, clients.gathering.started) == (numbers, len(numbers))
+        await asyncio.sleep(0)
+        assert clients.gathering.started == 0
+
+    clients, started = Clients(), []
+    run_virtual(main())
 
 
 def test_no_request_is_left_waiting_when_the_load_falls():
