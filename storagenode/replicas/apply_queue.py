@@ -43,6 +43,11 @@ SLICES_MAX = 8
 _payload = attrgetter("payload")
 
 
+def payload_bytes(entries: Sequence[Entry]) -> int:
+    """Return the size of the entries' payloads."""
+    return sum(map(len, map(_payload, entries)))
+
+
 class RoomSearch(Enum):
     """How far `full_stores.make_room` has come."""
 
@@ -143,7 +148,7 @@ class ApplyQueue:
     @property
     def size(self) -> int:
         """The bytes of all payloads."""
-        return sum(map(len, map(_payload, self.entries)))
+        return payload_bytes(self.entries)
 
     @property
     def is_small(self) -> bool:
@@ -176,12 +181,15 @@ class ApplyQueue:
             is_awaited = hosted.partition.readers.are_urgent or bool(self.watchers)
             soon = self._replica.role == "leader" and (is_awaited or not hosted.serving)
             soon |= self._context.stale_reads.active  # an injected lag counts from the apply
-            if self._store.is_known_large and not soon:
-                now, applied = self._context.clock.boottime(), self._store.applied()
-                soon = self._context.small_commits.take_turn(self._replica.replica, self.size, applied, now)
+            if self._store.is_known_large and not self.paused:
+                soon |= self._is_small_commit_due(entries)
             if hosted.partition.observers and not soon:  # it is being copied, perhaps for a split that awaits its seal
                 soon = any(is_seal(entry.payload) for entry in entries)
             self._events.apply_later(hosted, soon=soon)
+
+    def _is_small_commit_due(self, added: Sequence[Entry]) -> bool:
+        pace, now = self._context.small_commits, self._context.clock.boottime()
+        return pace.is_due(self._replica.replica, self._store.applied(), payload_bytes(added), self.size, now)
 
     def flush_for(self, request: Read | None) -> bool:
         """Apply the entries before a read; None stands for one of the whole store. Return True if it needs none."""
@@ -219,7 +227,7 @@ class ApplyQueue:
             self.answers.release_up_to(position)
             self._hosted().applied_to(position)
             if self._store.is_known_large:
-                self._note_unsent(sum(map(len, map(_payload, entries))))
+                self._note_unsent(payload_bytes(entries))
 
     def _note_unsent(self, size: int) -> None:
         """Ask for a write-back of a large store once it has applied half a small commit, in one piece or several."""

@@ -14,7 +14,7 @@ from typing import Final, Protocol
 from trizone.cluster.runtime.clock import Clock
 from trizone.cluster.runtime.tasks import Tasks
 from trizone.replication.messages import NORMAL, Entry
-from trizone.storagenode.replicas.apply_queue import ApplyQueue
+from trizone.storagenode.replicas.apply_queue import ApplyQueue, payload_bytes
 from trizone.storagenode.state.partition import PartitionMachine
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 from trizone.storagenode.storage.paging.fetcher import FetchPurpose, PageFetcher
@@ -63,7 +63,7 @@ class ColdCommits:
             self._arrivals[hosted], self._sizes[hosted] = deque(), 0
         hosted.applying.hold(entries)
         self._arrivals[hosted].append((entries[-1].position, self._clock.boottime()))
-        self._sizes[hosted] += _size_of(entries)
+        self._sizes[hosted] += payload_bytes(entries)
 
     def is_behind(self, hosted: ApplyingReplica) -> bool:
         """Return whether a follower that holds entries must take no more for now.
@@ -83,7 +83,7 @@ class ColdCommits:
             del entries[bisect(list(accumulate(len(entry.payload) for entry in entries)), FETCH_BYTES) + 1 :]
             await _fetch(hosted, entries)
             if queue.held is held:  # otherwise the replica has lost its state, and has discarded them
-                self._sizes[hosted] -= _size_of(entries)
+                self._sizes[hosted] -= payload_bytes(entries)
                 arrivals = self._arrivals[hosted]
                 while arrivals and arrivals[0][0] <= entries[-1].position:
                     arrivals.popleft()
@@ -105,7 +105,3 @@ async def _fetch(hosted: ApplyingReplica, entries: Sequence[Entry]) -> None:
         await hosted.pages.fetch(hosted.store, forecast, FetchPurpose.APPLY)
     for fetch_mirrored in list(hosted.applying.mirrors):
         await fetch_mirrored(batch)
-
-
-def _size_of(entries: Sequence[Entry]) -> int:
-    return sum(len(entry.payload) for entry in entries)

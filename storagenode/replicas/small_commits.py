@@ -5,8 +5,8 @@ log's syncs wait for that. *Small commits* avoid both: a replica applies its ent
 and `upkeep/checkpointing.py` writes their pages back at once. While a checkpoint pins a store, no commit overwrites a
 page, so none is written back twice.
 
-Small commits share fewer pages, and send up to half as much again to the disk. So they stop while the node is cold, and
-while its disk is busy with them for most of the time. A replica that is written too fast for them keeps large ones too.
+Small commits share fewer pages, and send up to half as much again to the disk. So a node has large commits, and no early
+write-backs, while it is cold, while writes saturate it, and after its disk was busy with them for most of the time.
 """
 
 from collections.abc import Callable
@@ -23,10 +23,12 @@ BYTES_MAX: Final = 48 << 10
 """Bounds a small commit of large items."""
 INTERVAL_S: Final = 0.02
 """The least time between two small commits on a node."""
-OVERSIZE: Final = 3
-"""A replica that has gathered so many times a small commit by then needs the savings of a large one."""
-DISK_WINDOW_S, DISK_SHARE_MAX, DISK_REST_S = 2.0, 0.6, 30.0
+LOAD_WINDOW_S, LOAD_MAX = 0.25, 32
+"""A node is saturated if the entries of such a window would fill so many small commits: about 3,000 rows a second."""
+DISK_WINDOW_S, DISK_SHARE_MAX, DISK_REST_S = 2.0, 0.6, 10.0
 """If write-backs take more than this share of such a window, small commits stop for the last time."""
+_GOLDEN_RATIO: Final = 0.618
+"""The fractions of its multiples are spread evenly."""
 
 
 def commit_bytes(applied: Applied) -> int:
@@ -41,28 +43,42 @@ class SmallCommits:
         self.on_unsent: Callable[[int], None] = lambda _partition: None
         """Asks for the write-back of a partition's store."""
         self._is_cold = is_cold
-        self._next_at = self._resting_until = self._window_began_at = -inf
-        self._window_busy_s = 0.0
+        self._next_at = self._resting_until = -inf
+        self._load, self._disk_busy_s = _WindowSum(LOAD_WINDOW_S), _WindowSum(DISK_WINDOW_S)
 
     def are_allowed(self, now: float) -> bool:
-        """Return whether the node's memory and disk can afford them."""
+        """Return whether the node can afford them."""
         return now >= self._resting_until and not self._is_cold()
 
-    def take_turn(self, replica: int, waiting_bytes: int, applied: Applied, now: float) -> bool:
-        """Return whether the replica with this id commits its waiting entries now, and if so, note that."""
-        if now < self._next_at:
-            return False
+    def is_due(self, replica: int, applied: Applied, added_bytes: int, waiting_bytes: int, now: float) -> bool:
+        """Count the entries that were added to the queue of the replica with this id. Return whether it commits now."""
         size = commit_bytes(applied)
+        if self._load.add(added_bytes / size, now) > LOAD_MAX:
+            self._rest(now + 2 * LOAD_WINDOW_S)
         # The replicas of a partition differ in their limits, so that they do not pause at the same moments.
-        if not (size * (4 + replica % 3) // 5 <= waiting_bytes < size * OVERSIZE and self.are_allowed(now)):
+        limit = size * (0.8 + 0.4 * (replica * _GOLDEN_RATIO % 1))
+        if now < self._next_at or waiting_bytes < limit or not self.are_allowed(now):
             return False
         self._next_at = now + INTERVAL_S
         return True
 
     def note_write_back(self, began_at: float, now: float) -> None:
         """Note how long a write-back has taken, and stop small commits for a while if the disk does not keep up."""
-        if began_at - self._window_began_at > DISK_WINDOW_S:
-            self._window_began_at, self._window_busy_s = began_at, 0.0
-        self._window_busy_s += now - began_at
-        if self._window_busy_s > DISK_SHARE_MAX * DISK_WINDOW_S:
-            self._resting_until = now + DISK_REST_S
+        if self._disk_busy_s.add(now - began_at, began_at) > DISK_SHARE_MAX * DISK_WINDOW_S:
+            self._rest(now + DISK_REST_S)
+
+    def _rest(self, until: float) -> None:
+        self._resting_until = max(self._resting_until, until)
+
+
+class _WindowSum:
+    """Adds amounts up, and begins again from 0 after so many seconds."""
+
+    def __init__(self, seconds: float) -> None:
+        self._seconds, self._ends_at, self._sum = seconds, -inf, 0.0
+
+    def add(self, amount: float, now: float) -> float:
+        if now >= self._ends_at:
+            self._ends_at, self._sum = now + self._seconds, 0.0
+        self._sum += amount
+        return self._sum

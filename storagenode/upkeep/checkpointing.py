@@ -184,7 +184,9 @@ class Checkpointing:
         for partition in list(self._unsent):
             self._unsent.pop(partition, None)
             hosted = self._parts.replicas.get(partition)
-            if hosted is not None and (checkpoints := hosted.store.checkpoints) is not None:
+            if hosted is None or partition not in self._seen or (checkpoints := hosted.store.checkpoints) is None:
+                continue
+            if not self._is_failing(hosted, checkpoints):
                 with containing(hosted, ReplicaWork.CHECKPOINT):
                     await self._write_back_store(hosted, checkpoints)
 

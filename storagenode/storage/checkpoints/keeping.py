@@ -91,6 +91,8 @@ class Checkpoints:
         self._has_lost_pin = False  # the disk may hold a record that no pin protects, so nothing may be written
         self._lock = threading.RLock()  # for both pins and the record; a long sync runs without it
         self._naming = threading.RLock()  # keeps a second sync of the names from overlapping a rename
+        # The kernel reports a failed write to one descriptor only, so no sync may overtake the write-back that hears it.
+        self._sending_turn = threading.Lock()
         self._freed: dict[int, int] = {}  # by pinned transaction: the pages that were freed since
         self._counted_to = 0  # the last transaction that `_freed` includes
         self._synced_bytes = 0  # the file's size at its last sync
@@ -236,7 +238,7 @@ class Checkpoints:
     @contextmanager
     def _sending(self) -> Iterator[File]:
         """Open the file for a sync. Through its own descriptor, py-lmdb would hold up resizes and the closing."""
-        with _errors(), closing(self._folder.open_data(self._disk.open)) as data:
+        with self._sending_turn, _errors(), closing(self._folder.open_data(self._disk.open)) as data:
             try:
                 yield data
             except OSError as error:  # even for lack of space: the kernel may have dropped the pages, and says so once

@@ -83,14 +83,17 @@ def test_replicas_commit_few_rows_at_different_moments_and_a_power_cut_loses_non
     run(1, story, **QUIET)
 
 
-def test_saturated_writes_keep_large_commits():
+def test_commits_are_large_only_while_writes_saturate_the_node():
     async def story(made):
         await begin(made)
-        with watching(made) as (commits, _):
-            await put_steadily(made, 5000, 0.3)
-            await made.settle()
-        for name in NAMES:
-            assert sum(rows for _, rows in commits[name] if rows > 200) > 1000, commits[name]
+        await put_steadily(made, 5000, 0.3)
+        with watching(made) as (commits, write_backs):
+            await put_steadily(made, 5000, 0.4)
+        assert all(rows_of(commits[name]) > 200 and not write_backs[name] for name in NAMES)
+        await asyncio.sleep(1)
+        with watching(made) as (commits, write_backs):
+            await put_steadily(made, 400, 0.5)
+        assert all(rows_of(commits[name]) <= 32 and write_backs[name] for name in NAMES)
 
     run(1, story, **QUIET)
 

@@ -4,6 +4,7 @@ import errno
 import json
 import os
 import shutil
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import closing
 from pathlib import Path
 from random import Random
@@ -104,11 +105,26 @@ def test_a_full_map_grows_only_once_the_caller_has_replaced_an_older_checkpoint(
     assert store.get(b"large") == value
 
 
-def test_a_failed_write_back_counts_as_a_failed_sync(store):
+@pytest.mark.parametrize("method", ["write_back_load", "write_back_commits"])
+def test_a_failed_write_back_counts_as_a_failed_sync(store, method):
     with patch.object(WatchedFile, "write_back", side_effect=OSError(errno.ENOSPC, "full")), pytest.raises(StoreBroken):
-        store.checkpoints.write_back_load()
+        getattr(store.checkpoints, method)()
     with pytest.raises(StoreBroken):
         store.checkpoints.begin()()
+
+
+def test_no_checkpoint_overtakes_a_write_back_that_fails(store):
+    def fail_during_a_checkpoint(*_, at_once=False):
+        if at_once:
+            finishing.append(pool.submit(store.checkpoints.begin()))
+            wait(finishing, 0.2)
+            raise OSError(errno.EIO, "the disk fails")
+
+    finishing = []
+    with ThreadPoolExecutor(1) as pool, patch.object(WatchedFile, "write_back", fail_during_a_checkpoint):
+        with pytest.raises(StoreBroken):
+            store.checkpoints.write_back_commits()
+        assert isinstance(finishing[0].exception(), StoreBroken)
 
 
 @pytest.mark.parametrize("name", ["data.mdb", "checkpoint"])
