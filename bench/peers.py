@@ -1,18 +1,14 @@
 """`make bench-peers`: Trizone beside other servers of DynamoDB's API, in turns, on this machine.
 
-The parts: `rates` are requests a second, and `etcd` compares puts and gets with three members of etcd. Each writes its
-own files. Both measure Trizone with its defaults, and as it is deployed. etcd runs in the same two ways.
+It measures requests a second, with Trizone's defaults and as it is deployed. `bench.steady` compares with etcd.
 """
 
 import argparse
-import sys
-import tempfile
 import time
 import uuid
 from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import partial
-from itertools import cycle
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -20,9 +16,7 @@ import uvloop
 
 from bench.__main__ import LOAD_CONNECTIONS
 from bench.comparison import COMPARISON, TABLE_WORKLOADS
-from bench.harness import grpc_load
 from bench.harness.calls import call, prepare
-from bench.harness.etcd import Etcd, etcd_workloads, program, started_etcd
 from bench.harness.load import Measured, all_of, for_seconds, run
 from bench.harness.modes import MODES, add_modes
 from bench.harness.peer_servers import PEERS, install, started
@@ -83,40 +77,6 @@ def rates(options: argparse.Namespace) -> Results:
     with running(dict.fromkeys(results.subjects, ()), options.peers) as servers:
         compare(results, servers, options.workloads, options)
     return results
-
-
-def beside_etcd(options: argparse.Namespace) -> Results:
-    """Puts and consistent gets beside etcd, through its HTTP gateway and through gRPC, also from a single client."""
-    results, executable = Results("requests a second", tuple(NAME_BY_MODE[mode] for mode in options.modes)), program()
-    with running(dict.fromkeys(results.subjects, ())) as clusters, ExitStack() as stack:
-        tables = _loaded_tables(clusters)
-        folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="trizone-bench-"))
-        etcds = [
-            stack.enter_context(started_etcd(executable, Path(folder, mode), is_deployed=mode == "deployed"))
-            for mode in options.modes
-        ]
-        for etcd in etcds:
-            puts = all_of(etcd_workloads(etcd.token)["put 1 KB"].http)
-            if uvloop.run(run(etcd.gateway, puts, LOAD_CONNECTIONS, tls=etcd.tls("http/1.1"))).errors:
-                sys.exit("etcd did not take all items.")
-        for workload in ("put 1 KB", "get strong"):
-            servers = _checked(clusters, workload)
-            requests = {name: made.workload(workload, COMPARISON[workload]) for name, made in tables.items()}
-            for etcd in etcds:
-                for name, server, sent in _etcd_clients(etcd, workload):
-                    servers[name], requests[name] = server, cycle(sent)
-            turns = {workload: options.connections, f"{workload}, 1 connection": 1}
-            _measure_in_turns(results, servers, requests, turns, options)
-    return results
-
-
-def _etcd_clients(etcd: Etcd, name: str) -> Iterator[tuple[str, Server, list[bytes]]]:
-    """Yield for each of etcd's protocols its name in the results, its server, and the requests of this workload."""
-    workload, suffix = etcd_workloads(etcd.token)[name], " deployed" if etcd.token else ""
-    http = partial(run, tls=etcd.tls("http/1.1"))
-    yield f"etcd {etcd.version} HTTP{suffix}", Server(etcd.gateway, etcd.pids, http), workload.http
-    grpc = partial(grpc_load.run, method=workload.method, tls=etcd.tls("h2"), token=etcd.token)
-    yield f"etcd {etcd.version} gRPC{suffix}", Server(etcd.grpc, etcd.pids, grpc), workload.messages
 
 
 def compare(
@@ -206,14 +166,10 @@ def _index_lag(server: Server, indexes: Sequence[tuple[str, str]]) -> float:
     return time.monotonic() - began
 
 
-PARTS = {"rates": rates, "etcd": beside_etcd}
-
-
 def _arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="make bench-peers", description=__doc__)
     peers, workloads = [peer.name for peer in PEERS], [*COMPARISON, *WITH_OWN_TABLE]
-    parser.add_argument("--parts", nargs="+", choices=PARTS, default=list(PARTS), help="(all)")
-    parser.add_argument("--workloads", nargs="+", choices=workloads, default=workloads, help="of the rates (all)")
+    parser.add_argument("--workloads", nargs="+", choices=workloads, default=workloads, help="(all)")
     parser.add_argument("--peers", type=lambda text: text.split(","), default=peers, help=f"({','.join(peers)})")
     parser.add_argument("--connections", type=int, default=64, help="(64)")
     parser.add_argument("--seconds", type=float, default=3.0, help="per measurement of a rate (3)")
@@ -230,12 +186,11 @@ def _arguments() -> argparse.Namespace:
 
 @exiting_on_sigterm()
 def main() -> None:
-    """Measure each part, and write its files."""
+    """Measure, and write the files."""
     options = _arguments()
-    for part in options.parts:
-        results = PARTS[part](options)
-        results.write(Path(options.out if part == "rates" else f"{options.out}-{part}"))
-        print(f"\n{part}: {results.tables()}", flush=True)
+    results = rates(options)
+    results.write(Path(options.out))
+    print(f"\n{results.tables()}", flush=True)
 
 
 if __name__ == "__main__":

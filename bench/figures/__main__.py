@@ -1,6 +1,6 @@
 """Measures this version, and writes the tables of the README, performance.md and sizing.md. It needs Linux.
 
-make figures                         # all sections, on an idle machine; about 40 minutes on two cores
+make figures                         # all sections, on an idle machine; about 50 minutes on two cores
 make figures ARGS="--only failover"  # measures one section again, and keeps the others
 make figures ARGS=--render           # only writes the tables, from bench/results/figures.json
 

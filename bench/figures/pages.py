@@ -14,6 +14,8 @@ PAGES = (Path("README.md"), Path("docs/running/performance.md"), Path("docs/runn
 BLOCK = re.compile(r"(?ms)^<!-- figures: ([\w-]+) -->\n.*?^<!-- end of figures -->$")
 COLUMNS = 120
 TABLES: dict[str, tuple[str, Callable[[Figures, Size], tables.Table]]] = {
+    "steady": ("steady", tables.steady),
+    "steady-headline": ("steady", tables.steady_headline),
     "requests": ("requests", tables.requests),
     "single-client": ("requests", tables.single_client),
     "partitions": ("partitions", tables.partitions),

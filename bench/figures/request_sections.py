@@ -1,4 +1,4 @@
-"""The sections on requests: their rate and cost, and the same beside other servers. All use `bench.peers`."""
+"""The sections on requests: their rate and cost, and the same beside the emulators. All use `bench.peers`."""
 
 import subprocess
 from argparse import Namespace
@@ -7,7 +7,7 @@ from typing import Any
 from bench import peers
 from bench.figures.record import Figures, UnavailableError
 from bench.figures.sizes import Size
-from bench.harness import etcd, peer_servers
+from bench.harness import peer_servers
 from bench.harness.modes import MANY_PARTITIONS, MODES, with_partitions
 from bench.harness.requests import BATCH_GET_KEYS
 from bench.harness.results import Results
@@ -44,18 +44,6 @@ def measure_partitions(size: Size) -> Figures:
     figures = Figures(notes=results.warnings)
     _add_costs(figures, results, "")
     return figures
-
-
-def measure_etcd(size: Size) -> Figures:
-    """Measure the rates of both modes and of etcd, by server."""
-    if size.is_tiny and not etcd.installed_program():
-        raise UnavailableError("etcd is not installed")
-    try:
-        etcd.program()
-    except (SystemExit, subprocess.CalledProcessError) as error:
-        raise UnavailableError("Go is missing, or could not build etcd") from error
-    results = peers.beside_etcd(_options(size, seconds=size.headline_s))
-    return Figures(results.rounds, results.warnings)
 
 
 def measure_emulators(size: Size) -> Figures:

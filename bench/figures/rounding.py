@@ -29,11 +29,16 @@ def _last_digit(number: Decimal) -> Decimal:
     return Decimal(1).scaleb(number.adjusted() - DIGITS + 1)
 
 
+def median_cell(values: Sequence[float], better: Better) -> str:
+    """Return only the median."""
+    return rounded(statistics.median(values), better)
+
+
 def cell(values: Sequence[float], better: Better) -> str:
     """Return the median, and the lowest and highest value if there are several."""
     if not values:
         return ABSENT
-    median = rounded(statistics.median(values), better)
+    median = median_cell(values, better)
     if len(values) == 1:
         return median
     return f"{median} ({rounded(min(values), better)} to {rounded(max(values), better)})"

@@ -5,14 +5,15 @@ import traceback
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from bench.figures import cluster_sections, request_sections
+from bench.figures import cluster_sections, request_sections, steady_sections
 from bench.figures.record import Figures, Record, Section, Setup, Stamp, UnavailableError, read_record, write_record
 from bench.figures.sizes import Size, constants_for
 
 SECTIONS: dict[str, Callable[[Size], Figures]] = {
+    "steady": steady_sections.measure_steady,
     "requests": request_sections.measure_requests,
     "partitions": request_sections.measure_partitions,
-    "etcd": request_sections.measure_etcd,
+    "etcd": steady_sections.measure_closed_loops,
     "emulators": request_sections.measure_emulators,
     "background": cluster_sections.measure_background,
     "jobs": cluster_sections.measure_jobs,

@@ -42,7 +42,7 @@ FULL = Size(
     cold_items=150_000,
     cold_load_s=3,
 )
-"""Chosen so that a run takes about 40 minutes on two slow cores."""
+"""Chosen so that a run takes about 50 minutes on two slow cores."""
 TINY = Size(
     rounds=1,
     connections=4,
@@ -69,6 +69,8 @@ TINY_CONSTANTS = {
     "bench.harness.server.SETTLE_S": 0.2,
     "bench.peers.WARM_UP_S": 0,
     "bench.sick_nodes.WARM_UP_S": 0.2,
+    "bench.steady.measuring.STORES": {"small": 300, "large": 600},
+    "bench.steady.measuring.WARM_UP_S": 0,
 }
 """The sizes for which the benchmarks have no options."""
 

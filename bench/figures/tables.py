@@ -1,14 +1,15 @@
 """The manual's tables, each with a caption that gives its sizes. Pure."""
 
 import statistics
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 
 from bench.figures.record import Figures
-from bench.figures.rounding import Better, cell, ratios
+from bench.figures.rounding import Better, cell, median_cell, ratios
 from bench.figures.sizes import Size
 from bench.harness.modes import MANY_PARTITIONS
 from bench.harness.results import markdown_table
+from bench.steady.loads import PARTITION_RATES, RATES, Load
 
 OURS, OURS_DEPLOYED = "trizone", "trizone deployed"
 MODES = ("default", "deployed")
@@ -35,6 +36,9 @@ REQUESTS = {
 }
 JOBS = {name: name for name in ("import", "backup", "restore", "export", "split")} | {"index": "new index"}
 ACTIVITIES = {"calm": "nothing", **JOBS, "load": "batch writes to another table", "batch-3mb": "batches of 3 MB"}
+STEADY_LOADS = {"small": (PARTITION_RATES,), "large": RATES}
+"""By store."""
+STEADY_FIGURES = ("get p50, ms", "get p99, ms", "put p50, ms", "put p99, ms", "cores")
 COLD_LOADS = {"gets": "gets", "queries": "queries of 20 items", "puts": "puts"}
 
 
@@ -51,6 +55,47 @@ class Table(NamedTuple):
 
     caption: str
     markdown: str
+
+
+def steady_row(mode: str, store: str, load: Load) -> str:
+    """Return the name of a steady load's rows, to which each adds its server."""
+    return f"{mode}, {store}, {load.gets:,g} + {load.puts:,g}"
+
+
+def steady(figures: Figures, size: Size) -> Table:
+    """Return the latency and cores of each server under each steady load."""
+    cases = [steady_row(mode, store, load) for mode in MODES for store, loads in STEADY_LOADS.items() for load in loads]
+    rows = {
+        f"{case}: {server}": cells for case in cases for server, cells in _steady_cells(figures, case, cell).items()
+    }
+    caption = f"Each load runs for {size.headline_s:g} s."
+    return Table(caption, markdown_table("mode, store, gets + puts a second: server", STEADY_FIGURES, rows))
+
+
+def steady_headline(figures: Figures, size: Size) -> Table:
+    """Return the README's medians, for a large store at DynamoDB's rates."""
+    rows = {
+        f"{server}, {mode}": cells
+        for mode in MODES
+        for server, cells in _steady_cells(figures, steady_row(mode, "large", PARTITION_RATES), median_cell).items()
+    }
+    rounds = "from one round" if size.rounds == 1 else f"as medians of {size.rounds} rounds"
+    caption = (
+        f"One large partition under {PARTITION_RATES.gets:,g} consistent gets and {PARTITION_RATES.puts:,g} puts a"
+        f" second, which arrive at random times, {rounds} of {size.headline_s:g} s:"
+    )
+    return Table(caption, markdown_table("server", STEADY_FIGURES, rows))
+
+
+def _steady_cells(figures: Figures, case: str, show: Callable[[Sequence[float], Better], str]) -> dict[str, list[str]]:
+    """Return each server's cells. Rounding against Trizone makes etcd's costs lower."""
+    cells = {}
+    for row, found in figures.rounds.items():
+        own_case, _, server = row.partition(": ")
+        if own_case == case:
+            title, better = ("Trizone", Better.LOWER) if server == OURS else (server, Better.HIGHER)
+            cells[title] = [show(found[name], better) for name in STEADY_FIGURES]
+    return cells
 
 
 def requests(figures: Figures, size: Size) -> Table:
@@ -94,8 +139,6 @@ def headline_rows(figures: Figures) -> dict[str, list[str]]:
     """Return the README's cells for each other server: gets, puts, and the request with our worst median."""
     rows = {}
     for title, (ours, other) in _pairs(figures).items():
-        if "HTTP" in other:  # etcd's gateway is not how its clients reach it
-            continue
         found = {row: ratios(rates[ours], rates[other]) for row, rates in figures.rounds.items()}
         medians = {row: statistics.median(each) for row, each in found.items() if each}
         worst = min(medians, key=medians.__getitem__)

@@ -18,13 +18,13 @@ DEADLINE_S = 4 * 3_600.0
 POLL_S = 0.1
 
 
-def wait_until(condition: Callable[[], object], what: str) -> None:
+def wait_until(condition: Callable[[], object], what: str, poll_s: float = POLL_S) -> None:
     """Poll until the condition holds, less often as time passes, so that it costs little. Exit if it never does."""
     began = time.monotonic()
     while not condition():
         if (waited := time.monotonic() - began) > DEADLINE_S:
             sys.exit(f"The benchmark has waited {DEADLINE_S:.0f} s for {what}.")
-        time.sleep(max(POLL_S, min(waited / 50, 1.0)))
+        time.sleep(max(poll_s, min(waited / 50, 1.0)))
 
 
 def evict(folder: Path) -> None:
@@ -35,52 +35,19 @@ def evict(folder: Path) -> None:
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
-class Cluster:
-    """`trizone up` from the folder `source`, with three storage nodes."""
+class RunningCluster:
+    """The cluster of `trizone up` in the folder `data`, whoever has started it."""
 
-    def __init__(self, data: Path, source: Path, settings: Sequence[str]) -> None:
+    def __init__(self, data: Path, endpoint: str = "") -> None:
         self.data = data
         self.client = connect(data)
         self.meter = Meter(data)
-        self.endpoint = ""
-        self._source = source
-        self._settings = settings
-        self._running = ExitStack()
+        self.endpoint = endpoint
 
     @property
     def nodes(self) -> list[Path]:
         """The storage nodes' directories."""
         return sorted(path for path in (self.data / "nodes").iterdir() if path.is_dir())
-
-    def start(self, options: Sequence[str] = ()) -> None:
-        """Start all processes with these further options of `trizone up`, and wait until they are ready."""
-        arguments = [*(f"--set={setting}" for setting in self._settings), *options]
-        endpoint, _ = self._running.enter_context(running_cluster(self.data, arguments, self._source))
-        self.endpoint = endpoint.rstrip("/")
-
-    def stop(self) -> None:
-        """Stop all processes cleanly."""
-        self._running.close()
-
-    def kill(self) -> None:
-        """End all processes at one moment, so that none sees another fail."""
-        run = run_file(self.data)
-        if pids := [each["pid"] for each in run["processes"]]:
-            _send(signal.SIGSTOP, pids)
-            _send(signal.SIGKILL, [run["launcher"], *pids])
-        self.stop()
-        wait_until(lambda: all(map(_has_ended, pids)), "the processes to end")
-        (self.data / "run.json").unlink(missing_ok=True)
-
-    def cut_power(self) -> None:
-        """Leave what a node sees after a power cut: no clean stop, another boot id, and nothing in the page cache.
-
-        Unsynced writes are kept, so this shows how long recovery takes, and not that it is safe.
-        """
-        self.kill()
-        for node in self.nodes:
-            (node / "boot").write_text("another boot\n")
-            evict(node)
 
     def lose_disk(self, node: Path) -> None:
         """Empty a node's directory, and kill it. The launcher starts it again."""
@@ -112,6 +79,46 @@ class Cluster:
             )
 
         return is_done
+
+
+class Cluster(RunningCluster):
+    """Starts and stops `trizone up` from the folder `source`, with three storage nodes."""
+
+    def __init__(self, data: Path, source: Path, settings: Sequence[str]) -> None:
+        super().__init__(data)
+        self._source = source
+        self._settings = settings
+        self._running = ExitStack()
+
+    def start(self, options: Sequence[str] = ()) -> None:
+        """Start all processes with these further options of `trizone up`, and wait until they are ready."""
+        arguments = [*(f"--set={setting}" for setting in self._settings), *options]
+        endpoint, _ = self._running.enter_context(running_cluster(self.data, arguments, self._source))
+        self.endpoint = endpoint.rstrip("/")
+
+    def stop(self) -> None:
+        """Stop all processes cleanly."""
+        self._running.close()
+
+    def kill(self) -> None:
+        """End all processes at one moment, so that none sees another fail."""
+        run = run_file(self.data)
+        if pids := [each["pid"] for each in run["processes"]]:
+            _send(signal.SIGSTOP, pids)
+            _send(signal.SIGKILL, [run["launcher"], *pids])
+        self.stop()
+        wait_until(lambda: all(map(_has_ended, pids)), "the processes to end")
+        (self.data / "run.json").unlink(missing_ok=True)
+
+    def cut_power(self) -> None:
+        """Leave what a node sees after a power cut: no clean stop, another boot id, and nothing in the page cache.
+
+        Unsynced writes are kept, so this shows how long recovery takes, and not that it is safe.
+        """
+        self.kill()
+        for node in self.nodes:
+            (node / "boot").write_text("another boot\n")
+            evict(node)
 
 
 def _send(number: signal.Signals, pids: Sequence[int]) -> None:

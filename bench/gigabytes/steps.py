@@ -4,7 +4,6 @@ import asyncio
 import copy
 import os
 import shutil
-import sys
 import time
 from argparse import Namespace
 from collections import Counter
@@ -16,10 +15,10 @@ import uvloop
 
 from bench.gigabytes.cluster import Cluster, wait_until
 from bench.gigabytes.items import ITEM_BYTES, Items
+from bench.gigabytes.jobs import back_up, split_largest, wait_for_first_replica
 from bench.gigabytes.usage import NODE, ROLES, device_bytes, disk_bytes, files_in, reads_and_faults
 from bench.harness import load
 from bench.harness.calls import call, prepare
-from trizone.cluster.clients.commands import SplitPartition
 
 STEPS = ("rest", "idle-cut", "restart", "rebuild", "busy-rebuild", "busy-cut", "backup", "split", "delete", "restore")
 """In the order in which they run, after the load."""
@@ -92,7 +91,7 @@ class Steps:
         self._wait_for_replicas()
         self._cluster.lose_disk(node)
         with self._timed("rebuild"):
-            wait_for_first_replica(node)
+            _show_first_replica(node)
             self._wait_for_replicas()
         os.sync()
         size, self.figures["copy"] = _copy(node / "partitions", self._cluster.data.parent)
@@ -115,7 +114,7 @@ class Steps:
 
         cluster.lose_disk(node := cluster.nodes[-1])
         with self._timed("busy-rebuild"):
-            wait_for_first_replica(node)
+            _show_first_replica(node)
             self._show_latency("p99 rebuilding", uvloop.run(beside_rebuild()))
             self._wait_for_replicas()
 
@@ -135,14 +134,9 @@ class Steps:
 
     def split(self) -> None:
         """Split the largest partition, until its children serve."""
-        client = self._cluster.client
-        largest = max(self._cluster.partitions(), key=lambda each: each.size_bytes or 0)
         with self._timed("split"):
-            order = SplitPartition(self._items.table, partition=largest.partition)
-            job = client.follow_job(client.run(order), lambda _: time.sleep(0.1))
-        if job.state != "COMPLETED":
-            sys.exit(f"The split failed: {job.note}")
-        _say("", f"the partition had {(largest.size_bytes or 0) / 1e6:,.0f} MB of items")
+            size_bytes = split_largest(self._cluster.client, self._items.table)
+        _say("", f"the partition had {size_bytes / 1e6:,.0f} MB of items")
         self._check(self._items)
 
     def delete(self) -> None:
@@ -232,24 +226,10 @@ class Steps:
         _say(name, f"{1e3 * self.figures[name]:.1f} ms at {rate}; {slowest}; {measured.errors} failed")
 
 
-def back_up(endpoint: str, table: str) -> str:
-    """Back a table up, and return the finished backup's ARN. Exit if it fails."""
-    arn: str = call(endpoint, "CreateBackup", {"TableName": table, "BackupName": "bench"})["BackupDetails"]["BackupArn"]
-
-    def state() -> str:
-        described = call(endpoint, "DescribeBackup", {"BackupArn": arn})["BackupDescription"]
-        return str(described["BackupDetails"]["BackupStatus"])
-
-    wait_until(lambda: state() != "CREATING", "the backup")
-    if state() != "AVAILABLE":
-        sys.exit(f"The backup is {state()}.")
-    return arn
-
-
-def wait_for_first_replica(node: Path) -> None:
-    """Wait until an emptied node has begun to rebuild."""
+def _show_first_replica(node: Path) -> None:
+    """Wait until an emptied node has begun to rebuild, and say how long that took."""
     began = time.monotonic()
-    wait_until(lambda: any(files_in(node / "partitions")), "a rebuild")
+    wait_for_first_replica(node)
     _say("", f"the empty node began its first replica after {time.monotonic() - began:.1f} s")
 
 

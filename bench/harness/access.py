@@ -5,6 +5,7 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from itertools import cycle
+from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
@@ -17,10 +18,11 @@ RENEW_AFTER_S = 600.0
 
 
 class ClientAccess(NamedTuple):
-    """Trust in the cluster's certificate, and a user's key."""
+    """Trust in the cluster's certificate, which is in the file `authority`, and a user's key."""
 
     tls: ssl.SSLContext
     key: SigningKey
+    authority: Path
 
     def headers(self, unsigned: dict[str, str], body: bytes) -> dict[str, str]:
         """Return the headers of a POST with a current date and signature."""

@@ -6,7 +6,6 @@ admin, so that each request is checked against a role.
 
 import base64
 import json
-import random
 import secrets
 import shlex
 import shutil
@@ -20,9 +19,8 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Any, NamedTuple
-from urllib.request import urlopen
+from urllib.request import Request, urlopen
 
-from bench.harness import requests
 from bench.harness.peer_servers import FOLDER, START_S
 from trizone.cluster.security.access import STORAGE_NODE
 from trizone.toolkit.local import certificates
@@ -32,32 +30,32 @@ MEMBERS = 3
 QUOTA_BYTES = 8 << 30
 """It keeps every revision, and by default refuses writes beyond 2 GB."""
 KEY_PREFIX = b"item-"
+USER = "bench"
 _BUILT = FOLDER / f"etcd-{VERSION}"
 _GATEWAY_FLAG = "--listen-client-http-urls"
 """On a port that it shares with the gateway, gRPC with TLS goes through Go's slower HTTP server."""
 
 
 class Etcd(NamedTuple):
-    """A running cluster. Clients use the addresses of its leader, which saves etcd a hop."""
+    """A running cluster, with each member's addresses. Only a deployed one has an `authority` and a `password`."""
 
     version: str
-    grpc: str
-    gateway: str
+    grpc_urls: list[str]
+    gateways: list[str]
     pids: list[int]
-    authority: Path | None = None
-    token: str = ""
+    authority: Path | None
+    password: str
 
-    def tls(self, protocol: str) -> ssl.SSLContext | None:
-        """Return a client's context that offers this version of HTTP, or None if the cluster has no TLS."""
-        return _client_tls(self.authority, protocol)
+    def leader(self) -> str:
+        """Return the leader's address for gRPC. A client that uses it saves etcd a hop."""
+        token = self.new_token("root") if self.password else ""
+        _, number = _version_and_leader(self.gateways, _client_tls(self.authority), token)
+        return self.grpc_urls[number]
 
-
-class EtcdWorkload(NamedTuple):
-    """The same requests for the HTTP gateway, and as messages of a gRPC method."""
-
-    http: list[bytes]
-    method: str
-    messages: list[bytes]
+    def new_token(self, user: str = USER) -> str:
+        """Return a user's token, which expires after five minutes without use."""
+        login = {"name": user, "password": self.password}
+        return str(_call(self.gateways[0], _client_tls(self.authority), "auth/authenticate", login)["token"])
 
 
 def installed_program() -> str | None:
@@ -70,7 +68,7 @@ def program() -> str:
     if found := installed_program():
         return found
     if not shutil.which("go"):
-        sys.exit("Install Go, which builds etcd, or leave etcd out of --parts.")
+        sys.exit("Install Go, which builds etcd.")
     # The module has replace directives, so `go install` refuses it. It builds as another module's dependency.
     steps = (["mod", "init", "bench"], ["get", f"{MODULE}@v{VERSION}"], ["build", "-o", str(_BUILT.resolve()), MODULE])
     print(f"building etcd {VERSION}", flush=True)
@@ -101,10 +99,10 @@ def started_etcd(executable: str, data: Path, *, is_deployed: bool = False) -> I
             stack.callback(process.kill)
             pids.append(process.pid)
         authority = data / "ca.pem" if is_deployed else None
-        tls = _client_tls(authority, "http/1.1")
+        tls = _client_tls(authority)
         version, leader = _version_and_leader(gateways, tls)
-        token = _enable_authentication(gateways[leader], tls) if is_deployed else ""
-        yield Etcd(version, clients[leader], gateways[leader], pids, authority, token)
+        password = _enable_authentication(gateways[leader], tls) if is_deployed else ""
+        yield Etcd(version, clients, gateways, pids, authority, password)
 
 
 def _free_urls(count: int, scheme: str) -> list[str]:
@@ -126,25 +124,29 @@ def _prepare_tls(folder: Path) -> list[str]:
     return flags
 
 
-def _client_tls(authority: Path | None, protocol: str) -> ssl.SSLContext | None:
-    if authority is None:
-        return None
-    tls = ssl.create_default_context(cafile=authority)
-    tls.set_alpn_protocols([protocol])
-    return tls
+def _client_tls(authority: Path | None) -> ssl.SSLContext | None:
+    return ssl.create_default_context(cafile=authority) if authority else None
 
 
-def _call(gateway: str, tls: ssl.SSLContext | None, path: str, body: dict[str, Any], timeout_s: float = START_S) -> Any:
-    with urlopen(f"{gateway}/v3/{path}", json.dumps(body).encode(), timeout=timeout_s, context=tls) as answer:
+def _call(
+    gateway: str,
+    tls: ssl.SSLContext | None,
+    path: str,
+    body: dict[str, Any],
+    timeout_s: float = START_S,
+    token: str = "",
+) -> Any:
+    request = Request(f"{gateway}/v3/{path}", json.dumps(body).encode(), {"Authorization": token} if token else {})
+    with urlopen(request, timeout=timeout_s, context=tls) as answer:
         return json.load(answer)
 
 
-def _version_and_leader(gateways: list[str], tls: ssl.SSLContext | None) -> tuple[str, int]:
+def _version_and_leader(gateways: list[str], tls: ssl.SSLContext | None, token: str = "") -> tuple[str, int]:
     deadline = time.monotonic() + START_S
     while time.monotonic() < deadline:
         for number, gateway in enumerate(gateways):
             with suppress(OSError):
-                status = _call(gateway, tls, "maintenance/status", {}, timeout_s=1)
+                status = _call(gateway, tls, "maintenance/status", {}, timeout_s=1, token=token)
                 if status.get("leader") == status["header"]["member_id"]:
                     return status["version"], number
         time.sleep(0.1)
@@ -152,51 +154,17 @@ def _version_and_leader(gateways: list[str], tls: ssl.SSLContext | None) -> tupl
 
 
 def _enable_authentication(gateway: str, tls: ssl.SSLContext | None) -> str:
-    """Return the token of a new user who may read and write the items. etcd also requires a user named root.
-
-    The token expires after five minutes without use.
-    """
+    """Return the password of a new user who may read and write the items. etcd also requires a user named root."""
     password = secrets.token_hex(16)
-    for name in ("root", "bench"):
+    for name in ("root", USER):
         _call(gateway, tls, "auth/user/add", {"name": name, "password": password})
         _call(gateway, tls, "auth/role/add", {"name": name})
         _call(gateway, tls, "auth/user/grant", {"user": name, "role": name})
     permission = {"permType": "READWRITE", **_in_base64({"key": KEY_PREFIX, "range_end": KEY_PREFIX + b"\xff"})}
-    _call(gateway, tls, "auth/role/grant", {"name": "bench", "perm": permission})
+    _call(gateway, tls, "auth/role/grant", {"name": USER, "perm": permission})
     _call(gateway, tls, "auth/enable", {})
-    return str(_call(gateway, tls, "auth/authenticate", {"name": "bench", "password": password})["token"])
-
-
-def etcd_workloads(token: str) -> dict[str, EtcdWorkload]:
-    """Return a put and a linearizable get of each key, with the number and size of Trizone's items."""
-    dice = random.Random(1)
-    keys = [KEY_PREFIX + b"%06d" % number for number in dice.sample(range(requests.ITEMS), requests.ITEMS)]
-    puts = [{"key": key, "value": dice.randbytes(requests.ITEM_BYTES - len(key))} for key in keys]
-    gets = [{"key": key} for key in keys]
-    return {"put 1 KB": _workload("Put", puts, token), "get strong": _workload("Range", gets, token)}
-
-
-def _workload(method: str, bodies: list[dict[str, bytes]], token: str) -> EtcdWorkload:
-    http = [_gateway_request(f"/v3/kv/{method.lower()}", body, token) for body in bodies]
-    return EtcdWorkload(http, f"/etcdserverpb.KV/{method}", [_message(body) for body in bodies])
-
-
-def _gateway_request(path: str, fields: dict[str, bytes], token: str) -> bytes:
-    body = json.dumps(_in_base64(fields))
-    head = f"POST {path} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: {len(body)}\r\n"
-    head += f"Authorization: {token}\r\n" if token else ""
-    return f"{head}\r\n{body}".encode()
+    return password
 
 
 def _in_base64(fields: dict[str, bytes]) -> dict[str, str]:
     return {name: base64.b64encode(value).decode() for name, value in fields.items()}
-
-
-def _message(fields: dict[str, bytes]) -> bytes:
-    """Encode fields of under 16 KB as a protocol buffer. In etcd's requests the key is field 1, and the value 2."""
-    message = b""
-    for number, value in enumerate(fields.values(), 1):
-        high, low = divmod(len(value), 128)
-        length = bytes([low | 128, high] if high else [low])
-        message += bytes([number << 3 | 2]) + length + value
-    return message

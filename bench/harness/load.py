@@ -2,7 +2,6 @@
 
 import argparse
 import asyncio
-import ssl
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
@@ -99,20 +98,17 @@ async def run(
     next_request: Callable[[], bytes | None],
     connections: int,
     accept: Callable[[bytes], bool] | None = None,
-    *,
-    tls: ssl.SSLContext | None = None,
 ) -> Measured:
     """Send what `next_request` gives until it gives None to every connection. `accept` checks an answer's body.
 
-    With TLS, the run begins after all handshakes, which would otherwise take much of a short one. `tls` is for
-    servers that `access_to` does not know.
+    With TLS, the run begins after all handshakes, which would otherwise take much of a short one.
     """
     loop = asyncio.get_running_loop()
     measured = Measured()
     address = urlsplit(endpoint)
     ends = [loop.create_future() for _ in range(connections)]
     started = time.perf_counter()
-    tls = access.tls if (access := access_to(endpoint)) else tls
+    tls = access.tls if (access := access_to(endpoint)) else None
     waiting = []
     for end in ends:
         make = partial(_Connection, next_request, measured, end, accept)

@@ -25,7 +25,7 @@ ACCESS_KEY = "TRIZBENCHMARKUSER001"
 ACTIONS = (
     *("GetItem", "BatchGetItem", "Query", "Scan", "ConditionCheckItem"),
     *("PutItem", "UpdateItem", "DeleteItem", "BatchWriteItem"),
-    *("CreateTable", "DescribeTable", "DeleteTable"),
+    *("CreateTable", "DescribeTable", "DeleteTable", "CreateBackup", "DescribeBackup"),
 )
 STATEMENT = {
     "Effect": "Allow",
@@ -46,8 +46,9 @@ def deployed_cluster(arguments: Sequence[str], source: Path | None = None) -> It
         flags = [*DEPLOYED, "--credentials", str(users), "--key-file", str(Path(folder, "key"))]
         flags += [*(CONFIRMED if _can_confirm(source) else ()), *arguments]
         with started_cluster(flags, source) as (endpoint, pids, data):
-            tls = ssl.create_default_context(cafile=data / "certs/ca.pem")
-            with using_access(endpoint, ClientAccess(tls, key)):
+            authority = data / "certs/ca.pem"
+            tls = ssl.create_default_context(cafile=authority)
+            with using_access(endpoint, ClientAccess(tls, key, authority)):
                 yield endpoint, pids, data
 
 

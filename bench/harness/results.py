@@ -51,7 +51,7 @@ class Results:
                 f"Medians of {count} rounds, with the {spread}.\n",
                 markdown_table(self.unit, first, figures),
                 *([markdown_table("lowest and highest", first, extremes)] if count >= QUARTILES_FROM else []),
-                markdown_table(f"ratio of {self.unit}", map(" / ".join, pairs), ratios),
+                *([markdown_table(f"ratio of {self.unit}", map(" / ".join, pairs), ratios)] if pairs else []),
                 *(f"{warning}\n" for warning in self.warnings),
             )
         )
@@ -94,6 +94,8 @@ def _ratios(ours: Sequence[float], others: Sequence[float]) -> list[float]:
 def _summary(values: Sequence[float]) -> str:
     if not any(values):
         return "–"
+    if len(values) == 1:
+        return _number(values[0])
     low, *_, high = statistics.quantiles(values) if len(values) >= QUARTILES_FROM else (min(values), max(values))
     return f"{_number(statistics.median(values))} ({_number(low)} to {_number(high)})"
 

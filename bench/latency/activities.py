@@ -14,11 +14,11 @@ from typing import Any, NamedTuple
 
 import uvloop
 
+from bench.gigabytes.jobs import back_up, split_largest
 from bench.harness import load
 from bench.harness.calls import call, prepare
 from bench.harness.requests import TOKEN, create_table, http_request, item_of, with_new_tokens
 from bench.latency import clients, inputs
-from trizone.cluster.clients.commands import ReadJob, SplitPartition
 from trizone.toolkit.client import connect
 
 LARGE, RESTORED, LOADED, BODIES = "large", "restored", "loaded", "bodies"
@@ -27,7 +27,7 @@ LOAD_CONNECTIONS = 4
 PAUSE_S = 1.0
 """Between the answer to a large request and the next one."""
 POLL_S = 0.05
-POLL_SHARE = 0.01
+POLL_SHARE = 0.02
 """A long job is polled less often, as long as its time is exact to this share."""
 DEADLINE_S = 3_600.0
 
@@ -63,11 +63,7 @@ class Stage:
         return self._checked(done, "ImportedItemCount")
 
     def backup(self) -> int:
-        arn = self._call("CreateBackup", TableName=LARGE, BackupName="bench")["BackupDetails"]["BackupArn"]
-        self._backup_arn = arn
-        _polled(
-            lambda: self._call("DescribeBackup", BackupArn=arn)["BackupDescription"]["BackupDetails"], "BackupStatus"
-        )
+        self._backup_arn = back_up(self._endpoint, LARGE, POLL_S)
         return self._bytes
 
     def restore(self) -> int:
@@ -81,16 +77,7 @@ class Stage:
         return self._checked(done, "ItemCount")
 
     def split(self) -> int:
-        """Split the largest partition."""
-        client = connect(self._data)
-        largest = max(client.status().partitions, key=lambda each: each.size_bytes or 0)
-        began = time.monotonic()
-        job_id = client.run(SplitPartition(LARGE, partition=largest.partition))
-        while (job := client.run(ReadJob(job_id))).running:
-            _pause(began)
-        if job.state != "COMPLETED":
-            sys.exit(f"The split failed: {job.note}")
-        return largest.size_bytes or 0
+        return split_largest(connect(self._data), LARGE, POLL_S)
 
     def index(self) -> int:
         index = {

@@ -1,8 +1,8 @@
 """Takes one partition through its whole life beside clients, and checks every item after each step.
 
 The partition is loaded to 95 % of its limit and overwritten in part. It serves DynamoDB's rates, survives a kill of all
-processes, is rebuilt on an emptied node, scrubbed and backed up, and grows until it splits. This needs Linux, and exits
-with 1 if an item is wrong or a limit is missed.
+processes, is rebuilt on an emptied node, scrubbed and backed up, and grows until it splits. This needs Linux and Go,
+and exits with 1 if an item is wrong or a limit is missed.
 """
 
 import argparse
@@ -18,6 +18,7 @@ from bench.gigabytes.life.steps import GROWING_STEPS, SETTLE_S, STEPS, Life
 from bench.gigabytes.program import run_program
 from bench.gigabytes.usage import disk_bytes
 from bench.harness.server import exiting_on_sigterm
+from bench.steady.generating import program
 
 RECORD = "record.json"
 GIBIBYTES_MIN, GIBIBYTES_MAX = 0.002, 1_024
@@ -89,6 +90,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     for name, step in record.steps.items():
         print(f"{name:15} {step}", flush=True)
     if left := [name for name in STEPS[: STEPS.index(options.until) + 1] if name not in record.steps]:
+        program()  # before the cluster starts, in case Go is missing
         life = Life(options.folder, record.partition_bytes, options)
         with life.running(was_interrupted=bool(record.begun)):
             for name in left:

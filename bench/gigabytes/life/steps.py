@@ -5,24 +5,26 @@ import sys
 import time
 from argparse import Namespace
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 from functools import partial
 from pathlib import Path
+from urllib.parse import urlsplit
 from urllib.request import urlopen
 
 import uvloop
 
 from bench.gigabytes.cluster import Cluster, wait_until
 from bench.gigabytes.items import ITEM_BYTES
-from bench.gigabytes.life.clients import clients
-from bench.gigabytes.life.items import OVERWRITTEN, TABLE, VersionedItems
+from bench.gigabytes.jobs import back_up, rebuild_follower
 from bench.gigabytes.life.records import StepRecord
-from bench.gigabytes.steps import back_up, wait_for_first_replica
 from bench.gigabytes.usage import NODE, ROLES, disk_bytes, run_file
 from bench.harness.calls import call, prepare
 from bench.harness.devices import read_device
 from bench.harness.sampling import sampling
 from bench.pairs import ROOT
+from bench.steady.generating import Trace, flags_for_endpoint, generating, latencies
+from bench.steady.items import TABLE, VersionedItems, word_text
+from bench.steady.loads import PARTITION_RATES, Load
 from trizone.toolkit.client.status_model import PartitionStatus
 
 STEPS = ("load", "overwrite", "serve", "kill", "rebuild", "scrub", "backup", "split")
@@ -30,6 +32,10 @@ GROWING_STEPS = ("load", "split")
 """After an interruption, these do only what is left. The others begin again."""
 LOADED, GROWN = 0.95, 1.01
 """The partition's items after the load, and at its split, as shares of `partition_bytes`."""
+OVERWRITTEN = 10
+"""The items whose numbers divide by this belong to the steps, and the others, once they are loaded, to the clients."""
+CLIENTS_PATIENCE = "1h"
+"""How long a request may fail. A slow start is a figure of the run, and does not end it."""
 SETTINGS = ("partitions_per_table=1", "split_interval=86400")
 """The second keeps the load from splitting the partition for its heat, and from moving its leader."""
 QUICK_SCRUB = {"scrub_interval": 20, "scrub_bytes_per_second": 512 << 20}
@@ -46,10 +52,7 @@ class Life:
         self._options = options
         self._loaded = int(LOADED * partition_bytes / ITEM_BYTES)
         self._grown = int(GROWN * partition_bytes / ITEM_BYTES)
-        self._versions = folder / "versions"
-        if not self._versions.exists():
-            self._versions.write_bytes(bytes(self._grown))
-        self._items = VersionedItems(self._versions)
+        self._items = VersionedItems(folder, self._grown, word_text())
         settings = [*SETTINGS, f"partition_bytes={partition_bytes}", *options.set]
         self._cluster = Cluster(folder / "data", ROOT, settings)
         self._scrubs_quickly = False
@@ -79,12 +82,14 @@ class Life:
         share = 1.0 if name == "serve" else self._options.beside
         epoch, pids = max(each.epoch for each in self._partitions()), self._pids()
         partitions = {each.partition for each in self._partitions()}
-        with clients(cluster.data, self._versions, self._loaded, share) as served, self._watching_disks() as disks:
+        with self._clients(share) as trace, self._watching_disks() as disks:
             meter.take_peaks()
             used_before, device_before, began = meter.totals(), read_device(cluster.data), time.monotonic()
             rounds = getattr(self, f"_{name}")() or 1.0
             seconds, device = time.monotonic() - began, read_device(cluster.data)
             used, peaks = meter.totals() - used_before, meter.take_peaks()
+        served = trace.due_between(began, began + seconds)
+        gets, puts = latencies(served, "get"), latencies(served, "put")
         if name == "kill":
             self._settle()
         uvloop.run(self._items.check(cluster.endpoint))
@@ -98,17 +103,24 @@ class Life:
             disk_bytes=max(disks),
             disk_reads=device.reads - device_before.reads if device and device_before else 0,
             disk_writes=device.writes - device_before.writes if device and device_before else 0,
-            gets_per_second=len(served.gets.latencies) / served.gets.seconds,
-            puts_per_second=len(served.puts.latencies) / served.puts.seconds,
-            get_p99_seconds=served.gets.percentile(0.99),
-            put_p99_seconds=served.puts.percentile(0.99),
-            slowest_seconds=max(served.gets.percentile(1), served.puts.percentile(1)),
-            reconnections=served.gets.errors + served.puts.errors,
+            gets_per_second=len(gets.latencies) / seconds,
+            puts_per_second=len(puts.latencies) / seconds,
+            get_p99_seconds=gets.percentile(0.99),
+            put_p99_seconds=puts.percentile(0.99),
+            slowest_seconds=max(gets.percentile(1), puts.percentile(1)),
+            reconnections=sum(each.reconnections > 0 for each in served),
             elections=elections,
             restarts=len(self._pids() - pids),
             mismatches=int(sum(self._counted("scrub_mismatches").values())),
             rounds=rounds,
         )
+
+    def _clients(self, share: float) -> AbstractContextManager[Trace]:
+        """Send this share of DynamoDB's rates during a block, and compare each get with the last acknowledged put."""
+        flags = [*flags_for_endpoint(self._cluster.endpoint), f"-reserved={OVERWRITTEN}"]
+        flags += [f"-patience={CLIENTS_PATIENCE}", f"-seed={time.time_ns()}"]  # the same keys again would be warm
+        load = Load(share * PARTITION_RATES.gets, share * PARTITION_RATES.puts)
+        return generating(flags, self._items, self._loaded, load)
 
     def _load(self) -> None:
         uvloop.run(self._items.put_all(self._cluster.endpoint, self._items.absent(self._loaded)))
@@ -120,18 +132,13 @@ class Life:
         time.sleep(self._options.seconds)
 
     def _kill(self) -> None:
-        """Kill all processes at once, and wait until all replicas work again."""
+        """Kill all processes at once, and wait until all replicas work again, behind the port that the clients use."""
         self._cluster.kill()
-        self._cluster.start()
+        self._cluster.start([f"--port={urlsplit(self._cluster.endpoint).port}"])
         self._wait_for_replicas()
 
     def _rebuild(self) -> None:
-        """Empty a follower's disk, and wait until it has its replicas again."""
-        leaders = {each.leader for each in self._partitions()}
-        node = next(each for each in self._cluster.nodes if each.name not in leaders)
-        self._cluster.lose_disk(node)
-        wait_for_first_replica(node)
-        self._wait_for_replicas()
+        rebuild_follower(self._cluster, TABLE)
 
     def _scrub(self) -> float:
         """Wait until each node has checked as many rows as there are items. Return the nodes' average rounds."""

@@ -6,7 +6,6 @@ import signal
 import sys
 import uuid
 from argparse import Namespace
-from functools import partial
 from importlib import import_module
 from itertools import islice
 from pathlib import Path
@@ -14,7 +13,6 @@ from typing import Any
 from urllib.error import HTTPError
 from xml.etree import ElementTree
 
-import grpc
 import pytest
 import uvloop
 
@@ -22,14 +20,13 @@ from bench import sick_nodes
 from bench.__main__ import ALL, bench, measure
 from bench.comparison import COMPARISON, INDEX_KEYS, TABLE_WORKLOADS
 from bench.expressions import EXPRESSIONS
-from bench.harness import etcd, grpc_load, requests
+from bench.harness import requests
 from bench.harness.calls import call, prepare
 from bench.harness.load import Measured, all_of, run
 from bench.harness.requests import ANSWER_CHECKS, WORKLOADS, Requests, http_request
 from bench.harness.results import Results
-from bench.peers import INDEXED, beside_etcd, compare, running
+from bench.peers import INDEXED, compare, running
 from bench.transactions import TRANSACTIONS
-from tests.support.programs import path_of
 
 pytestmark = pytest.mark.extended
 
@@ -109,55 +106,6 @@ def test_the_spread_of_many_rounds_is_their_quartiles() -> None:
     assert "| test | 100 to 1,100 |" in results.tables()
 
 
-async def test_the_grpc_client_delivers_every_message_and_counts_errors() -> None:
-    received = []
-
-    async def handle(message: bytes, context: Any) -> bytes:
-        received.append(message)
-        if message == b"wrong":
-            await context.abort(grpc.StatusCode.INVALID_ARGUMENT, "no")
-        return message
-
-    methods = {"Call": grpc.unary_unary_rpc_method_handler(handle)}
-    server = grpc.aio.server(handlers=[grpc.method_handlers_generic_handler("test", methods)])
-    port = server.add_insecure_port("127.0.0.1:0")
-    await server.start()
-    messages = [b"wrong", *(b"%01000d" % number for number in range(200))]  # more than the first window
-    try:
-        measured = await grpc_load.run(f"http://127.0.0.1:{port}", all_of(messages), 100, method="/test/Call")
-    finally:
-        await server.stop(None)
-    assert (len(measured.latencies), measured.errors, sorted(received)) == (200, 1, sorted(messages))
-
-
-@pytest.fixture
-def etcd_program(monkeypatch: pytest.MonkeyPatch) -> str:
-    """The etcd that the benchmarks have built, or else any other, since a build takes minutes."""
-    found = etcd.installed_program() or path_of("etcd")
-    monkeypatch.setattr("bench.peers.program", lambda: found)
-    monkeypatch.setattr(requests, "ITEMS", 20)
-    return found
-
-
-@pytest.mark.slow
-@pytest.mark.usefixtures("etcd_program")
-def test_etcd_is_measured_through_both_protocols_in_both_modes(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(requests, "QUERY_PARTITIONS", 1)
-    monkeypatch.setattr("bench.peers.WARM_UP_S", 0.01)
-    results = beside_etcd(Namespace(modes=["default", "deployed"], connections=4, rounds=1, seconds=0.1))
-    assert [each["errors"] for each in results.details] == [0] * 24
-    assert all(rate > 0 for found in results.rounds.values() for (rate,) in found.values())
-
-
-@pytest.mark.slow
-def test_a_deployed_etcd_takes_only_calls_with_its_token(etcd_program: str, tmp_path: Path) -> None:
-    with etcd.started_etcd(etcd_program, tmp_path, is_deployed=True) as server:
-        for token, errors in ((server.token, 0), ("", 20)):
-            puts = etcd.etcd_workloads(token)["put 1 KB"]
-            calls = partial(grpc_load.run, method=puts.method, tls=server.tls("h2"), token=token)
-            assert uvloop.run(calls(server.grpc, all_of(puts.messages), 2)).errors == errors
-
-
 @pytest.mark.parametrize("name", [name for name, make in WORKLOADS.items() if make in ANSWER_CHECKS])
 async def test_a_read_that_finds_nothing_is_an_error(name: str, trizone: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(requests, "PREPARED", 1)
@@ -213,7 +161,9 @@ def test_a_refused_call_names_its_operation_and_the_error(trizone: str) -> None:
         call(trizone, "CreateBackup", {"TableName": "absent", "BackupName": "any"})
 
 
-@pytest.mark.parametrize("program", ["__main__", "gigabytes.__main__", "latency.__main__", "pairs", "peers"])
+@pytest.mark.parametrize(
+    "program", ["__main__", "gigabytes.__main__", "latency.__main__", "pairs", "peers", "steady.__main__"]
+)
 def test_a_program_gives_sigterm_back(program: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "argv", ["bench", "--help"])
     before = signal.getsignal(signal.SIGTERM)

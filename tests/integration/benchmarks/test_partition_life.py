@@ -8,10 +8,11 @@ import pytest
 
 from bench.gigabytes.items import WrongItemsError, key_of
 from bench.gigabytes.life.__main__ import main
-from bench.gigabytes.life.items import TABLE, VersionedItems, item_of
 from bench.gigabytes.life.records import StepRecord, limits
 from bench.gigabytes.life.steps import STEPS
 from bench.harness.calls import call, prepare
+from bench.steady.items import TABLE, VersionedItems, word_text
+from tests.support.programs import needs
 from tests.support.sources import ROOT
 from trizone import Cluster
 
@@ -19,6 +20,7 @@ from trizone import Cluster
 @pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="it reads /proc")
 @pytest.mark.timeout(400)
+@needs("go")
 def test_a_run_resumes_and_records_every_step(tmp_path):
     def run(*options):
         command = [sys.executable, "-m", "bench.gigabytes.life", tmp_path, "--seconds=1", "--settle-seconds=0"]
@@ -92,18 +94,17 @@ def test_only_what_exceeds_a_limit_is_missed():
 
 @pytest.mark.rotating
 async def test_the_check_finds_an_unacknowledged_an_older_and_a_missing_item(tmp_path):
-    (tmp_path / "versions").write_bytes(bytes(80))
-    items = VersionedItems(tmp_path / "versions")
+    items = VersionedItems(tmp_path, 80, word_text())
     with Cluster() as cluster:
         endpoint = cluster.endpoint
         prepare(endpoint, TABLE)
         await items.put_all(endpoint, items.absent(60))
         await items.check(endpoint)
-        call(endpoint, "PutItem", {"TableName": TABLE, "Item": item_of(7, 2)})
+        call(endpoint, "PutItem", {"TableName": TABLE, "Item": items.item_of(7, 2)})
         with pytest.raises(WrongItemsError, match=r"Item 7 .* is wrong"):
             await items.check(endpoint)
         await items.check(endpoint, was_interrupted=True)
-        call(endpoint, "PutItem", {"TableName": TABLE, "Item": item_of(7, 1)})
+        call(endpoint, "PutItem", {"TableName": TABLE, "Item": items.item_of(7, 1)})
         with pytest.raises(WrongItemsError, match=r"Item 7 .* is wrong"):
             await items.check(endpoint, was_interrupted=True)
         call(endpoint, "DeleteItem", {"TableName": TABLE, "Key": key_of(7)})

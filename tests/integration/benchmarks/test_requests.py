@@ -68,6 +68,6 @@ def test_a_commit_is_compared_in_pairs(output_of):
 def test_the_comparison_with_peers_writes_its_figures(output_of, tmp_path):
     """With an empty list of peers, it installs no other server."""
     sizes = {"WARM_UP_S": 0, "PEERS": (), "WITH_OWN_TABLE": {}, "COMPARISON": {"put 1 KB": COMPARISON["put 1 KB"]}}
-    output_of(f"bench.peers --parts rates --rounds 1 --seconds 0.1 --out {tmp_path}/peers", **sizes)
+    output_of(f"bench.peers --rounds 1 --seconds 0.1 --out {tmp_path}/peers", **sizes)
     rounds = json.loads((tmp_path / "peers.json").read_text())["rounds"]
     assert rounds["put 1 KB"].keys() == {"trizone", "trizone deployed"}

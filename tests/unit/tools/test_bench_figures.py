@@ -12,6 +12,7 @@ from bench.figures.record import RESULTS, Figures, Record, Section, Setup, Stamp
 from bench.figures.rounding import Better, cell, rounded
 from bench.figures.running import SECTIONS
 from bench.figures.sizes import FULL
+from bench.figures.tables import STEADY_FIGURES
 from tests.support.sources import ROOT
 
 SETUP = Setup("1.2.3", 2, "Some CPU", 24, "3.11.0", has_extension=True, size=FULL)
@@ -70,6 +71,21 @@ def test_ratios_are_formed_within_a_round_and_the_readme_shows_the_worst():
     assert "`etcd` was not measured" in headline
 
 
+def test_steady_costs_are_rounded_against_trizone_and_the_readme_shows_the_full_rates():
+    figures = Figures()
+    for cost in (1.01, 2.01, 9.01):
+        for server in ("trizone", "etcd"):
+            figures.add(f"default, large, 3,000 + 1,000: {server}", dict.fromkeys(STEADY_FIGURES, cost))
+            figures.add(f"default, large, 300 + 100: {server}", dict.fromkeys(STEADY_FIGURES, 0.5))
+    section = Section(SETUP, STAMP, figures=figures)
+    table, headline = block("steady", steady=section), block("steady-headline", steady=section)
+    assert "| default, large, 3,000 + 1,000: Trizone | 2.1 (1.1 to 9.1) |" in table
+    assert "| default, large, 3,000 + 1,000: etcd | 2.0 (1.0 to 9.0) |" in table
+    assert "| Trizone, default | 2.1 | 2.1 | 2.1 | 2.1 | 2.1 | | etcd, default | 2.0 |" in headline
+    assert "0.50" in table
+    assert "0.50" not in headline
+
+
 def test_failed_requests_stand_below_their_table():
     figures = Figures(JOBS.rounds)
     figures.note_failures("backup", 3)
@@ -94,12 +110,10 @@ def test_the_method_names_the_commit_and_machine_of_each_section_and_a_busy_mach
 
 
 def test_the_readme_compares_like_modes_and_explains_its_brackets():
-    rates = {"trizone": [12], "trizone deployed": [6], "etcd gRPC": [4], "etcd gRPC deployed": [3]}
-    rates |= {"etcd HTTP": [1], "etcd HTTP deployed": [1]}
+    rates = {"trizone": [12], "trizone deployed": [6], "etcd": [4], "etcd deployed": [3]}
     etcd = Section(SETUP, STAMP, figures=Figures({"get strong": rates, "put 1 KB": rates}))
     headline = block("headline", etcd=etcd)
-    assert "| etcd gRPC | 3.0 | 3.0 | 3.0: consistent get | | etcd gRPC, both deployed | 2.0 | 2.0 |" in headline
-    assert "HTTP" not in headline
+    assert "| etcd | 3.0 | 3.0 | 3.0: consistent get | | etcd, both deployed | 2.0 | 2.0 |" in headline
     assert "For etcd, each figure is the median of 3 rounds of 5 s, with the lowest and highest in brackets" in headline
     shorter = replace(etcd, setup=replace(SETUP, size=replace(FULL, headline_s=1)))
     assert "For the emulators, each figure is the median of 3 rounds of 1 s" in block(

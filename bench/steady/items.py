@@ -1,9 +1,10 @@
-"""The items of the partition. Each follows from its number and its version, which a file keeps for all processes.
+"""A table's items. Each follows from its number and its version, which a file keeps for all processes.
 
-An item's version rises only once its put is acknowledged. No two writers share an item: the numbers that divide by
-`OVERWRITTEN` belong to the steps, and the others, once they are loaded, to the clients.
+An item's version rises only once its put is acknowledged or read, and no two writers share an item. The generator
+derives the same items in `generator/items.go`.
 """
 
+import base64
 import mmap
 from collections.abc import Sequence
 from functools import cache
@@ -25,35 +26,39 @@ from bench.gigabytes.items import (
 )
 
 TABLE = "items"
-OVERWRITTEN = 10
 ABSENT, VERSION_MAX = 0, 255
 _WORDS = "account address balance carrier country courier deliver invoice member payment pending receipt reserve "
 _WORDS += "shipped tracking voucher"
 _PAIRS = [f"{first} {second} " for first, second in product(_WORDS.split(), repeat=2)]
 _TEXT_PAIRS = 1 << 20
+_RANDOM_BYTES = 12 << 20
 
 
 @cache
-def _text() -> str:
-    """Return 16 MB of random words. Items are cut from them, so that a check need not draw each one's words."""
+def word_text() -> str:
+    """Return 16 MB of random words, which deflate to about a quarter."""
     return "".join([_PAIRS[choice] for choice in shake_128(b"text").digest(_TEXT_PAIRS)])
 
 
-def item_of(number: int, version: int) -> dict[str, Any] | None:
-    """Return an item of 1,000 bytes with random words, which deflate to about a quarter. None if it is absent."""
-    if version == ABSENT:
-        return None
-    text = _text()
-    start = int.from_bytes(shake_128(b"%d %d" % (number, version)).digest(8)) % (len(text) - VALUE_BYTES)
-    return key_of(number) | {"data": {"S": text[start : start + VALUE_BYTES]}}
+@cache
+def random_text() -> str:
+    """Return 16 MB of random Base64, which deflates to three quarters."""
+    return base64.b64encode(shake_128(b"text").digest(_RANDOM_BYTES)).decode()
 
 
 class VersionedItems:
-    """What the table must hold. `path` has one byte for each number that it may ever have."""
+    """What the table must hold. Values are cut from `text`, so that a check need not draw each one's words.
 
-    def __init__(self, path: Path) -> None:
-        _text()  # now, so that no request waits for it
-        with path.open("r+b") as file:
+    `folder` keeps the text, and a byte for each of the `capacity` numbers that the table may ever have.
+    """
+
+    def __init__(self, folder: Path, capacity: int, text: str) -> None:
+        self.versions_path, self.text_path = folder / "versions", folder / "text"
+        self._text = text
+        self.text_path.write_text(text, encoding="ascii")
+        if not self.versions_path.exists():
+            self.versions_path.write_bytes(bytes(capacity))
+        with self.versions_path.open("r+b") as file:
             self._versions = mmap.mmap(file.fileno(), 0)
 
     def __len__(self) -> int:
@@ -64,13 +69,20 @@ class VersionedItems:
         """Return the numbers below `end` that have not been put."""
         return [number for number, version in enumerate(self._versions[:end]) if version == ABSENT]
 
+    def item_of(self, number: int, version: int) -> dict[str, Any] | None:
+        """Return an item of 1,000 bytes, or None if it is absent."""
+        if version == ABSENT:
+            return None
+        start = int.from_bytes(shake_128(b"%d %d" % (number, version)).digest(8)) % (len(self._text) - VALUE_BYTES)
+        return key_of(number) | {"data": {"S": self._text[start : start + VALUE_BYTES]}}
+
     def current(self, number: int) -> dict[str, Any] | None:
         """Return the item that was last acknowledged."""
-        return item_of(number, self._versions[number])
+        return self.item_of(number, self._versions[number])
 
     def next(self, number: int) -> dict[str, Any] | None:
         """Return the item that the next put of this number writes."""
-        return item_of(number, self._next_version(number))
+        return self.item_of(number, self._next_version(number))
 
     def acknowledge(self, number: int) -> None:
         """Note that the next item has been put."""

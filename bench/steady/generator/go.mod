@@ -1,0 +1,3 @@
+module trizone/bench/steady/generator
+
+go 1.27
