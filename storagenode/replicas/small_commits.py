@@ -5,8 +5,8 @@ log's syncs wait for that. *Small commits* avoid both: a replica applies its ent
 and `upkeep/checkpointing.py` writes their pages back at once. While a checkpoint pins a store, no commit overwrites a
 page, so none is written back twice.
 
-Small commits share fewer pages, and send up to half as much again to the disk. So a node has large commits, and no early
-write-backs, while it is cold, while writes saturate it, and after its disk was busy with them for most of the time.
+Small commits share fewer pages, and send up to half as much again to the disk. So a node has large commits, and no
+early write-backs, while it is cold or saturated with writes, and after its disk was busy with them most of the time.
 """
 
 from collections.abc import Callable

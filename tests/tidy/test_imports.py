@@ -146,7 +146,7 @@ PURE = {
     "router/access": "guard key_permissions",
     "trizone/api/http": "connection server",
     "trizone/api/tables": "",
-    "router/queueing": "request_queue",
+    "router/queueing": "gathering request_queue",
     "router/items": "",
     "trizone/api/partiql": "",
     "router/reads": "index_catch_up index_wait journal_calls",

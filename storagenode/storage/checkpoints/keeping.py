@@ -91,7 +91,7 @@ class Checkpoints:
         self._has_lost_pin = False  # the disk may hold a record that no pin protects, so nothing may be written
         self._lock = threading.RLock()  # for both pins and the record; a long sync runs without it
         self._naming = threading.RLock()  # keeps a second sync of the names from overlapping a rename
-        # The kernel reports a failed write to one descriptor only, so no sync may overtake the write-back that hears it.
+        # The kernel reports a failed write to one descriptor only, so no sync may overtake a write-back.
         self._sending_turn = threading.Lock()
         self._freed: dict[int, int] = {}  # by pinned transaction: the pages that were freed since
         self._counted_to = 0  # the last transaction that `_freed` includes
