@@ -12,6 +12,7 @@ from pathlib import Path
 
 from bench.figures.record import Setup, Stamp
 from bench.figures.sizes import Size
+from bench.harness.server import machine_cpu_seconds
 from bench.pairs import ROOT
 
 WATCH_S = 1.0
@@ -34,15 +35,10 @@ def current_setup(size: Size) -> Setup:
 
 def current_stamp() -> Stamp:
     """Note the time and the commit, and watch for a moment whether other programs are running."""
-    before_s = _used_cpu_s()
+    before_s = machine_cpu_seconds()
     time.sleep(WATCH_S)
-    was_busy = _used_cpu_s() - before_s > BUSY_CORES * WATCH_S
+    was_busy = machine_cpu_seconds() - before_s > BUSY_CORES * WATCH_S
     return Stamp(datetime.datetime.now(datetime.UTC).isoformat(timespec="seconds"), _commit(), was_busy)
-
-
-def _used_cpu_s() -> float:
-    user, nice, system = Path("/proc/stat").read_text().split()[1:4]  # proc(5)
-    return (int(user) + int(nice) + int(system)) / os.sysconf("SC_CLK_TCK")
 
 
 def _commit() -> str:

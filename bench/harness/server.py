@@ -77,6 +77,12 @@ def cpu_seconds(pids: Iterable[int]) -> float:
     return sum(cpu_by_process(pids))
 
 
+def machine_cpu_seconds() -> float:
+    """Return the user and system time that all programs have used so far."""
+    user, nice, system = Path("/proc/stat").read_text().split()[1:4]  # proc(5)
+    return (int(user) + int(nice) + int(system)) / os.sysconf("SC_CLK_TCK")
+
+
 def settle(pids: Sequence[int]) -> float:
     """Wait until the processes have done what a load left behind, such as index updates. The seconds that took."""
     began = time.monotonic()

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from bench.gigabytes.cluster import RunningCluster
 from bench.gigabytes.jobs import back_up, rebuild_follower, split_largest
-from bench.harness.server import cpu_seconds
+from bench.harness.server import cpu_seconds, machine_cpu_seconds
 from bench.steady.generating import Sample, Trace, generating, latencies
 from bench.steady.items import TABLE
 from bench.steady.loads import Load
@@ -54,10 +54,14 @@ class Turn(NamedTuple):
     samples: list[Sample]
 
 
+type _Phases = dict[str, Callable[[], object]]
+
+
 class _Reading(NamedTuple):
     at: float
     server_cpu_s: float
     generator_cpu_s: float
+    machine_cpu_s: float
 
 
 def measure(plan: Plan) -> Iterator[Turn]:
@@ -76,7 +80,7 @@ def measure_beside(plan: Plan, job: str) -> Iterator[Turn]:
             for version in plan.versions if number % 2 else reversed(plan.versions):
                 with filled_trizone(version, plan.mode, plan.items, plan.partitions) as server:
                     assert server.cluster is not None
-                    phases = {
+                    phases: _Phases = {
                         f"before a {job}": partial(time.sleep, plan.seconds),
                         f"beside a {job}": partial(JOBS[job], server.cluster),
                     }
@@ -93,7 +97,7 @@ def _running(plan: Plan) -> Iterator[list[Server]]:
         yield [stack.enter_context(start) for start in starts]
 
 
-def _turns(server: Server, plan: Plan, load: Load, number: int, phases: dict[str, partial[object]]) -> list[Turn]:
+def _turns(server: Server, plan: Plan, load: Load, number: int, phases: _Phases) -> list[Turn]:
     """Send one unbroken load while the phases run, and return a turn for each."""
     server.warm()
     with generating([*server.flags(), f"-seed={number}"], server.items, plan.items, load, WARM_UP_S) as trace:
@@ -109,7 +113,7 @@ def _turns(server: Server, plan: Plan, load: Load, number: int, phases: dict[str
 
 
 def _read(server: Server, trace: Trace) -> _Reading:
-    return _Reading(time.monotonic(), server.cpu_seconds(), cpu_seconds([trace.pid]))
+    return _Reading(time.monotonic(), server.cpu_seconds(), cpu_seconds([trace.pid]), machine_cpu_seconds())
 
 
 def _figures(trace: Trace, samples: list[Sample], load: Load, first: _Reading, last: _Reading) -> dict[str, float]:
@@ -121,9 +125,13 @@ def _figures(trace: Trace, samples: list[Sample], load: Load, first: _Reading, l
         if share
         for name, fraction in PERCENTILES.items()
     }
+    cores = (last.server_cpu_s - first.server_cpu_s) / seconds
+    generator_cores = (last.generator_cpu_s - first.generator_cpu_s) / seconds
+    machine_cores = (last.machine_cpu_s - first.machine_cpu_s) / seconds
     return figures | {
-        "cores": (last.server_cpu_s - first.server_cpu_s) / seconds,
-        "generator's cores": (last.generator_cpu_s - first.generator_cpu_s) / seconds,
+        "cores": cores,
+        "generator's cores": generator_cores,
+        "other programs' cores": max(0.0, machine_cores - cores - generator_cores),
         "answers a second": sum(first.at <= each.due_at + each.seconds < last.at for each in trace.samples) / seconds,
         "retried": sum(bool(each.refusals or each.reconnections) for each in samples),
         "seconds": seconds,
