@@ -118,7 +118,7 @@ def open_parts(
         executor=seams.executor,
         room_executor=seams.room_executor or seams.executor,
         pages=pages,
-        small_commits=SmallCommits(lambda: pages.is_cold),
+        small_commits=SmallCommits(lambda: pages.reads),
         level=load.level,
         space=space,
         stores=seams.stores,

@@ -25,8 +25,9 @@ INTERVAL_S: Final = 0.02
 """The least time between two small commits on a node."""
 LOAD_WINDOW_S, LOAD_MAX = 0.25, 32
 """A node is saturated if the entries of such a window would fill so many small commits: about 3,000 rows a second."""
-DISK_WINDOW_S, DISK_SHARE_MAX, DISK_REST_S = 2.0, 0.6, 10.0
-"""If write-backs take more than this share of such a window, small commits stop for the last time."""
+DISK_WINDOW_S, DISK_REST_S = 2.0, 10.0
+DISK_SHARE_MAX, PAGE_READS_MAX = 0.6, 100
+"""Small commits rest after a window of which write-backs take more than this share, or that has more page reads."""
 _GOLDEN_RATIO: Final = 0.618
 """The fractions of its multiples are spread evenly."""
 
@@ -37,18 +38,23 @@ def commit_bytes(applied: Applied) -> int:
 
 
 class SmallCommits:
-    """The pace of one node. `is_cold()` returns whether it lacks pages."""
+    """The pace of one node. `page_reads()` counts its reads of pages that were not in memory."""
 
-    def __init__(self, is_cold: Callable[[], bool]) -> None:
+    def __init__(self, page_reads: Callable[[], int]) -> None:
         self.on_unsent: Callable[[int], None] = lambda _partition: None
         """Asks for the write-back of a partition's store."""
-        self._is_cold = is_cold
+        self._page_reads, self._seen_reads = page_reads, 0
         self._next_at = self._resting_until = -inf
-        self._load, self._disk_busy_s = _WindowSum(LOAD_WINDOW_S), _WindowSum(DISK_WINDOW_S)
+        self._load = _WindowSum(LOAD_WINDOW_S)
+        self._disk_busy_s, self._reads = _WindowSum(DISK_WINDOW_S), _WindowSum(DISK_WINDOW_S)
 
     def are_allowed(self, now: float) -> bool:
         """Return whether the node can afford them."""
-        return now >= self._resting_until and not self._is_cold()
+        if reads := self._page_reads() - self._seen_reads:
+            self._seen_reads += reads
+            if self._reads.add(reads, now) > PAGE_READS_MAX:
+                self._rest(now + DISK_REST_S)
+        return now >= self._resting_until
 
     def is_due(self, replica: int, applied: Applied, added_bytes: int, waiting_bytes: int, now: float) -> bool:
         """Count the entries that were added to the queue of the replica with this id. Return whether it commits now."""

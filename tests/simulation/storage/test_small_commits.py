@@ -98,11 +98,11 @@ def test_commits_are_large_only_while_writes_saturate_the_node():
     run(1, story, **QUIET)
 
 
-def test_a_cold_node_keeps_large_commits():
+def test_a_cold_node_keeps_large_commits_unless_it_lacks_only_a_few_pages():
     async def story(made):
         await begin(made)
-        pages = made.node("node-b").node.parts.pages
-        pages.is_cold, pages._cold_until = True, float("inf")
+        made.node("node-a").node.parts.pages.reads += 5
+        made.node("node-b").node.parts.pages.reads += 500
         with watching(made) as (commits, write_backs):
             await put_steadily(made, 400, 1.5)
         assert rows_of(commits["node-b"]) > 100 > 32 >= rows_of(commits["node-a"])
