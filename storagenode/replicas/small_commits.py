@@ -25,9 +25,10 @@ INTERVAL_S: Final = 0.02
 """The least time between two small commits on a node."""
 LOAD_WINDOW_S, LOAD_MAX = 0.25, 32
 """A node is saturated if the entries of such a window would fill so many small commits: about 3,000 rows a second."""
-DISK_WINDOW_S, DISK_REST_S = 2.0, 10.0
-DISK_SHARE_MAX, PAGE_READS_MAX = 0.6, 100
-"""Small commits rest after a window of which write-backs take more than this share, or that has more page reads."""
+COLD_WINDOW_S, PAGE_READS_MAX = 1.0, 50
+"""A node is cold if it reads more pages than this in such a window."""
+DISK_WINDOW_S, DISK_SHARE_MAX, DISK_REST_S = 2.0, 0.6, 10.0
+"""If write-backs take more than this share of such a window, small commits stop for the last time."""
 _GOLDEN_RATIO: Final = 0.618
 """The fractions of its multiples are spread evenly."""
 
@@ -45,15 +46,15 @@ class SmallCommits:
         """Asks for the write-back of a partition's store."""
         self._page_reads, self._seen_reads = page_reads, 0
         self._next_at = self._resting_until = -inf
-        self._load = _WindowSum(LOAD_WINDOW_S)
-        self._disk_busy_s, self._reads = _WindowSum(DISK_WINDOW_S), _WindowSum(DISK_WINDOW_S)
+        self._load, self._reads = _WindowSum(LOAD_WINDOW_S), _WindowSum(COLD_WINDOW_S)
+        self._disk_busy_s = _WindowSum(DISK_WINDOW_S)
 
     def are_allowed(self, now: float) -> bool:
         """Return whether the node can afford them."""
         if reads := self._page_reads() - self._seen_reads:
             self._seen_reads += reads
             if self._reads.add(reads, now) > PAGE_READS_MAX:
-                self._rest(now + DISK_REST_S)
+                self._rest(now + 2 * COLD_WINDOW_S)
         return now >= self._resting_until
 
     def is_due(self, replica: int, applied: Applied, added_bytes: int, waiting_bytes: int, now: float) -> bool:
