@@ -36,11 +36,12 @@ CROWD_QUANTILE: Final = 0.95
 
 
 class WindowPlan(NamedTuple):
-    """A window ends after `seconds`, or once so many requests are `unanswered` (0: never), or `waiting` in it."""
+    """A window ends after `seconds`, or once so many requests are `unanswered`, or `waiting` in it."""
 
     seconds: float = 0.0
     unanswered: int = 0
     waiting: float = 0
+    is_busy: bool = False
 
 
 def plan_windows(crowds: list[int], lasting: int, elapsed_s: float, cpu: Callable[[], CpuUse]) -> WindowPlan:
@@ -56,7 +57,7 @@ def plan_windows(crowds: list[int], lasting: int, elapsed_s: float, cpu: Callabl
     seconds = WINDOW_S * min(rate / FULL_RATE, 1)
     if cpu().has_headroom:
         return WindowPlan(seconds, crowd, REQUESTS_MAX)
-    return WindowPlan(BUSY_FACTOR * seconds, 0, min(BUSY_SHARE * clients, REQUESTS_MAX))
+    return WindowPlan(BUSY_FACTOR * seconds, crowd, min(BUSY_SHARE * clients, REQUESTS_MAX), is_busy=True)
 
 
 class Gathering[Request]:
@@ -97,7 +98,11 @@ class Gathering[Request]:
 
     def _ends_early(self) -> bool:
         """Return whether the expected clients are all here. Beyond their number, any more may come."""
-        return len(self.waiting) >= self._plan.waiting or self._unanswered() == self._plan.unanswered
+        plan = self._plan
+        if len(self.waiting) >= plan.waiting:
+            return True
+        # A busy router's reads still gain from those that are about to be answered. The lanes hold writes back anyway.
+        return self._unanswered() == plan.unanswered and (not plan.is_busy or any(self._are_writes))
 
     def _end_iteration(self) -> None:
         self._is_due = False
