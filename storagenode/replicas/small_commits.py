@@ -19,8 +19,8 @@ ROWS: Final = 24
 """A commit of so many takes one or two milliseconds."""
 ROW_BYTES: Final = 64
 """What a row takes in an entry besides its item."""
-BYTES_MAX: Final = 48 << 10
-"""Bounds a small commit of large items."""
+BYTES_MIN, BYTES_MAX = 8 << 10, 48 << 10
+"""The bounds of a small commit. Tiny items take less time each, and large ones more."""
 INTERVAL_S: Final = 0.02
 """The least time between two small commits on a node."""
 LOAD_WINDOW_S, LOAD_MAX = 0.25, 32
@@ -35,7 +35,8 @@ _GOLDEN_RATIO: Final = 0.618
 
 def commit_bytes(applied: Applied) -> int:
     """Return the size of the entries that make a small commit in a store with these items."""
-    return min(ROWS * (applied.size // (applied.items or 1) + ROW_BYTES), BYTES_MAX)
+    row_bytes = applied.size // (applied.items or 1) + ROW_BYTES
+    return min(max(ROWS * row_bytes, BYTES_MIN), BYTES_MAX)
 
 
 class SmallCommits:

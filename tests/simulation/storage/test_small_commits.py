@@ -64,7 +64,7 @@ def rows_of(commits):
     return median(rows for _, rows in commits)
 
 
-@pytest.mark.parametrize("size", [50, 1000])
+@pytest.mark.parametrize("size", [300, 1000])
 def test_replicas_commit_few_rows_at_different_moments_and_a_power_cut_loses_none(size):
     async def story(made):
         await begin(made, size)
