@@ -118,7 +118,7 @@ def open_parts(
         executor=seams.executor,
         room_executor=seams.room_executor or seams.executor,
         pages=pages,
-        small_commits=SmallCommits(lambda: pages.reads),
+        small_commits=SmallCommits(lambda: pages.reads, lambda: peers.vitals.has_spare_cpu),
         level=load.level,
         space=space,
         stores=seams.stores,

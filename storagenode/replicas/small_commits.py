@@ -23,8 +23,9 @@ BYTES_MIN, BYTES_MAX = 8 << 10, 48 << 10
 """The bounds of a small commit. Tiny items take less time each, and large ones more."""
 INTERVAL_S: Final = 0.02
 """The least time between two small commits on a node."""
-LOAD_WINDOW_S, LOAD_MAX = 0.25, 32
-"""A node is saturated if the entries of such a window would fill so many small commits: about 3,000 rows a second."""
+LOAD_WINDOW_S, LOAD_MAX, BUSY_LOAD_MAX = 0.25, 32, 16
+"""A node is saturated if the entries of such a window would fill so many small commits: about 3,000 rows a second, or
+half as many while it is short of CPU."""
 COLD_WINDOW_S, PAGE_READS_MAX = 1.0, 50
 """A node is cold if it reads more pages than this in such a window."""
 DISK_WINDOW_S, DISK_SHARE_MAX, DISK_REST_S = 2.0, 0.6, 10.0
@@ -42,9 +43,10 @@ def commit_bytes(applied: Applied) -> int:
 class SmallCommits:
     """The pace of one node. `page_reads()` counts its reads of pages that were not in memory."""
 
-    def __init__(self, page_reads: Callable[[], int]) -> None:
+    def __init__(self, page_reads: Callable[[], int], has_spare_cpu: Callable[[], bool]) -> None:
         self.on_unsent: Callable[[int], None] = lambda _partition: None
         """Asks for the write-back of a partition's store."""
+        self._has_spare_cpu = has_spare_cpu
         self._page_reads, self._seen_reads = page_reads, 0
         self._next_at = self._resting_until = -inf
         self._load, self._reads = _WindowSum(LOAD_WINDOW_S), _WindowSum(COLD_WINDOW_S)
@@ -61,7 +63,8 @@ class SmallCommits:
     def is_due(self, replica: int, applied: Applied, added_bytes: int, waiting_bytes: int, now: float) -> bool:
         """Count the entries that were added to the queue of the replica with this id. Return whether it commits now."""
         size = commit_bytes(applied)
-        if self._load.add(added_bytes / size, now) > LOAD_MAX:
+        load = self._load.add(added_bytes / size, now)
+        if load > LOAD_MAX or (load > BUSY_LOAD_MAX and not self._has_spare_cpu()):
             self._rest(now + 2 * LOAD_WINDOW_S)
         # The replicas of a partition differ in their limits, so that they do not pause at the same moments.
         limit = size * (0.8 + 0.4 * (replica * _GOLDEN_RATIO % 1))

@@ -12,6 +12,7 @@ import pytest
 from tests.simulation.harness.replicas import replica
 from tests.simulation.harness.snapshot_cluster import TABLE, WHOLE_LOGS, run
 from tests.support.power_cuts import WatchedFile
+from trizone.cluster.runtime.cpu import CpuUse
 from trizone.storagenode.replicas import small_commits
 from trizone.storagenode.storage.lmdb_store import LmdbStore
 
@@ -94,6 +95,18 @@ def test_commits_are_large_only_while_writes_saturate_the_node():
         with watching(made) as (commits, write_backs):
             await put_steadily(made, 400, 0.5)
         assert all(rows_of(commits[name]) <= 32 and write_backs[name] for name in NAMES)
+
+    run(1, story, **QUIET)
+
+
+def test_a_node_that_is_short_of_cpu_is_saturated_sooner():
+    async def story(made):
+        await begin(made)
+        made.node("node-b").node.parts.peers._cpu = lambda: CpuUse(0.9, 0.0)
+        await put_steadily(made, 2200, 0.5)
+        with watching(made) as (commits, _):
+            await put_steadily(made, 2200, 0.5)
+        assert rows_of(commits["node-b"]) > 200 > 64 >= rows_of(commits["node-a"])
 
     run(1, story, **QUIET)
 
