@@ -55,6 +55,7 @@ def running_cluster(
             yield endpoint, [process["pid"] for process in run.get("processes", ())] or [up.pid]
         finally:
             up.send_signal(signal.SIGINT)
+            up.communicate()  # after Ctrl-C, leaving the block would not wait
 
 
 @contextmanager

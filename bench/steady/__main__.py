@@ -55,8 +55,8 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--seconds", type=float, default=5.0, help="of a turn, or of the load before a job (5)")
     parser.add_argument("--partitions", type=int, default=1, help="of the table (1)")
     parser.add_argument("--against", nargs="+", default=[], metavar="COMMIT", help="or the folder of a checkout")
-    parser.add_argument("--new", default="", metavar="FLAGS", help="flags of trizone up for this checkout")
-    parser.add_argument("--old", default="", metavar="FLAGS", help="and for those of --against")
+    parser.add_argument("--new", type=shlex.split, default=[], metavar="FLAGS", help="flags of trizone up for this checkout")
+    parser.add_argument("--old", type=shlex.split, default=[], metavar="FLAGS", help="and for those of --against")
     others = parser.add_mutually_exclusive_group()
     others.add_argument("--etcd", nargs="?", const="", metavar="PROGRAM", help=f"(builds etcd {etcd.VERSION})")
     others.add_argument("--beside", nargs="+", choices=JOBS, help="measure before and beside each of these jobs")
@@ -69,21 +69,23 @@ def _check(options: argparse.Namespace, parser: argparse.ArgumentParser) -> None
         parser.error("--rounds, --partitions and --seconds must be above 0")
     if options.etcd and not shutil.which(options.etcd):
         parser.error(f"{options.etcd} is not a program")
-    if options.trace:
-        try:
-            options.trace.write_text(",".join(TRACE_COLUMNS) + "\n")
-        except OSError as error:
-            parser.error(f"the trace cannot be written: {error}")
+
+
+def _begin_trace(path: Path, parser: argparse.ArgumentParser) -> None:
+    try:
+        path.write_text(",".join(TRACE_COLUMNS) + "\n")
+    except OSError as error:
+        parser.error(f"the trace cannot be written: {error}")
 
 
 def _versions(options: argparse.Namespace, folder: Path, parser: argparse.ArgumentParser) -> list[Version]:
-    versions = [Version(OURS, ROOT, shlex.split(options.new))]
+    versions = [Version(OURS, ROOT, options.new)]
     for name in dict.fromkeys(options.against):
         if Path(name, "trizone/__init__.py").is_file():
             source = Path(name).resolve()
         else:
             source = build(checked_out(name, Path(tempfile.mkdtemp(dir=folder)), parser))
-        versions.append(Version(name, source, shlex.split(options.old)))
+        versions.append(Version(name, source, options.old))
     return versions
 
 
@@ -119,6 +121,8 @@ def main() -> int:
         versions = _versions(options, Path(folder), parser)
         program()
         executable = etcd.program() if options.etcd == "" else options.etcd
+        if options.trace:
+            _begin_trace(options.trace, parser)
         sizes = (options.loads, options.rounds, options.seconds, options.partitions)
         for mode, items in product(options.modes, options.stores):
             plan = Plan(versions, executable, mode, items, *sizes)

@@ -55,6 +55,10 @@ class Trace:
         """Return the requests that were due in this time, however late their answers came."""
         return [each for each in self.samples if began <= each.due_at < ended]
 
+    def answered_between(self, began: float, ended: float) -> list[Sample]:
+        """Return the requests whose answers came in this time. They are fewer than were due if the server lags."""
+        return [each for each in self.samples if began <= each.due_at + each.seconds < ended]
+
 
 def latencies(samples: Sequence[Sample], kind: str) -> Measured:
     """Return the latencies of the gets or the puts."""

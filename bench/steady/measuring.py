@@ -132,7 +132,7 @@ def _figures(trace: Trace, samples: list[Sample], load: Load, first: _Reading, l
         "cores": cores,
         "generator's cores": generator_cores,
         "other programs' cores": max(0.0, machine_cores - cores - generator_cores),
-        "answers a second": sum(first.at <= each.due_at + each.seconds < last.at for each in trace.samples) / seconds,
+        "answers a second": len(trace.answered_between(first.at, last.at)) / seconds,
         "retried": sum(bool(each.refusals or each.reconnections) for each in samples),
         "seconds": seconds,
     }

@@ -35,7 +35,7 @@ class StepRecord(msgspec.Struct, frozen=True):
     get_p99_seconds: float
     put_p99_seconds: float
     slowest_seconds: float
-    reconnections: int
+    retried: int
     elections: int
     restarts: int
     mismatches: int
@@ -50,7 +50,7 @@ class StepRecord(msgspec.Struct, frozen=True):
             f"{self.disk_reads:,} reads, {self.disk_writes:,} writes; "
             f"{self.gets_per_second:,.0f} gets and {self.puts_per_second:,.0f} puts a second, "
             f"p99 {1e3 * self.get_p99_seconds:,.1f} and {1e3 * self.put_p99_seconds:,.1f} ms, "
-            f"slowest {1e3 * self.slowest_seconds:,.0f} ms; {self.reconnections} reconnections; "
+            f"slowest {1e3 * self.slowest_seconds:,.0f} ms; {self.retried} retried; "
             f"{self.elections} elections{'; only the rest after an interruption' if self.is_resumed else ''}"
         )
 
@@ -70,7 +70,7 @@ def limits(steps: Mapping[str, StepRecord], smaller: Mapping[str, StepRecord]) -
         if name != "kill":
             yield Ratio(f"{name}: elections", step.elections, 0)
             yield Ratio(f"{name}: restarts", step.restarts, 1 if name == "rebuild" else 0)
-            yield Ratio(f"{name}: reconnections", step.reconnections, 0)
+            yield Ratio(f"{name}: retried", step.retried, 0)
             yield Ratio(f"{name}: slowest request / a second", step.slowest_seconds, STALL_S)
         if name != "split":
             yield Ratio(f"{name}: disk / items", step.disk_bytes / step.item_bytes, DISK_MAX)

@@ -89,6 +89,7 @@ class Life:
             seconds, device = time.monotonic() - began, read_device(cluster.data)
             used, peaks = meter.totals() - used_before, meter.take_peaks()
         served = trace.due_between(began, began + seconds)
+        answered = [each.kind for each in trace.answered_between(began, began + seconds)]
         gets, puts = latencies(served, "get"), latencies(served, "put")
         if name == "kill":
             self._settle()
@@ -103,12 +104,12 @@ class Life:
             disk_bytes=max(disks),
             disk_reads=device.reads - device_before.reads if device and device_before else 0,
             disk_writes=device.writes - device_before.writes if device and device_before else 0,
-            gets_per_second=len(gets.latencies) / seconds,
-            puts_per_second=len(puts.latencies) / seconds,
+            gets_per_second=answered.count("get") / seconds,
+            puts_per_second=answered.count("put") / seconds,
             get_p99_seconds=gets.percentile(0.99),
             put_p99_seconds=puts.percentile(0.99),
             slowest_seconds=max(gets.percentile(1), puts.percentile(1)),
-            reconnections=sum(each.reconnections > 0 for each in served),
+            retried=sum(bool(each.reconnections or each.refusals) for each in served),
             elections=elections,
             restarts=len(self._pids() - pids),
             mismatches=int(sum(self._counted("scrub_mismatches").values())),

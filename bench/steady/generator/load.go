@@ -73,6 +73,8 @@ func (l *load) awaitTurn(r *request) bool {
 		switch {
 		case l.stoppedAt != 0 && (r.due == whenFree || r.due > l.stoppedAt):
 			return false
+		case l.stoppedAt != 0 && now()-l.stoppedAt > int64(*patience):
+			exit(statusFailed, "The server is more than %v behind this load.", *patience)
 		case l.underWay == *connections:
 			l.handleEvents(now() + int64(*patience))
 		case now() < r.due:

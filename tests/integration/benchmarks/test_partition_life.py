@@ -34,7 +34,7 @@ def test_a_run_resumes_and_records_every_step(tmp_path):
     assert first == {name: whole[name] for name in ("load", "overwrite", "serve")}
     assert whole["load"]["item_bytes"] < 0.002 * 2**30 < whole["split"]["item_bytes"]
     assert whole["kill"]["elections"] > 0
-    assert whole["kill"]["reconnections"] > 0
+    assert whole["kill"]["retried"] > 0
     assert {name: each["restarts"] for name, each in whole.items() if each["restarts"]} == {"kill": 5, "rebuild": 1}
     assert not any(each["mismatches"] or each["is_resumed"] or each["elections"] < 0 for each in whole.values())
 
@@ -64,16 +64,16 @@ def test_a_run_that_cannot_work_is_refused(arguments, message, tmp_path, monkeyp
 
 
 def step(**figures):
-    none = dict.fromkeys(("elections", "restarts", "mismatches", "reconnections", "is_resumed"), 0)
+    none = dict.fromkeys(("elections", "restarts", "mismatches", "retried", "is_resumed"), 0)
     return StepRecord(**dict.fromkeys(StepRecord.__struct_fields__, 1) | none | figures)
 
 
 def test_only_what_exceeds_a_limit_is_missed():
     large = {
         "load": step(item_bytes=10, cpu_seconds=15, heap_bytes=2.1),
-        "overwrite": step(restarts=1, slowest_seconds=4, reconnections=1),
+        "overwrite": step(restarts=1, slowest_seconds=4, retried=1),
         "serve": step(item_bytes=10, cpu_seconds=2),
-        "kill": step(elections=1, restarts=5, slowest_seconds=4, reconnections=1, disk_bytes=3),
+        "kill": step(elections=1, restarts=5, slowest_seconds=4, retried=1, disk_bytes=3),
         "rebuild": step(restarts=1, mismatches=1),
         "scrub": step(cpu_seconds=2, rounds=1.5),
         "backup": step(item_bytes=10, cpu_seconds=16),
@@ -82,7 +82,7 @@ def test_only_what_exceeds_a_limit_is_missed():
     assert [each.name for each in limits(large, dict.fromkeys(large, step())) if not each.holds] == [
         "load: heap / the smaller run's",
         "overwrite: restarts",
-        "overwrite: reconnections",
+        "overwrite: retried",
         "overwrite: slowest request / a second",
         "serve: CPU for a request / the smaller run's",
         "kill: disk / items",
