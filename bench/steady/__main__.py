@@ -55,7 +55,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--seconds", type=float, default=5.0, help="of a turn, or of the load before a job (5)")
     parser.add_argument("--partitions", type=int, default=1, help="of the table (1)")
     parser.add_argument("--against", nargs="+", default=[], metavar="COMMIT", help="or the folder of a checkout")
-    parser.add_argument("--new", type=shlex.split, default=[], metavar="FLAGS", help="flags of trizone up for this checkout")
+    parser.add_argument("--new", type=shlex.split, default=[], metavar="FLAGS", help="of trizone up, for this checkout")
     parser.add_argument("--old", type=shlex.split, default=[], metavar="FLAGS", help="and for those of --against")
     others = parser.add_mutually_exclusive_group()
     others.add_argument("--etcd", nargs="?", const="", metavar="PROGRAM", help=f"(builds etcd {etcd.VERSION})")

@@ -41,5 +41,5 @@ def parse_load(name: str) -> Load:
     if (loop := re.fullmatch(r"(\w+)@(\d+)", name)) and loop[1] in MIXES and 0 < int(loop[2]) <= CLIENTS_MAX:
         return Load(*MIXES[loop[1]], clients=int(loop[2]))
     raise argparse.ArgumentTypeError(
-        f"{name!r} is neither GETS+PUTS a second below a million, nor get@N, put@N or mix@N with 1 to {CLIENTS_MAX} clients"
+        f"{name!r} is neither GETS+PUTS below a million, nor get@N, put@N or mix@N with 1 to {CLIENTS_MAX} clients"
     )
