@@ -172,10 +172,10 @@ def test_a_split_waits_for_disk_space_and_names_the_node():
         tight = follower_node(made, parent)
         half_of_the_need = tight.node.settings.disk_reserve_bytes + tight.hosted_all()[0].store.space().live
         tight.disk.fill(half_of_the_need)
-        # The node first shortens its log, which would be room enough for this small split.
-        assert await until(lambda: tight.node.space.free in range(half_of_the_need + 1, 1 << 39), step=0.002)
-        tight.disk.fill(half_of_the_need)
-        assert await until(lambda: tight.node.space.free <= half_of_the_need, step=0.002), describe(made.cluster)
+        # The node first shortens its log, in steps that would each be room enough for this small split.
+        while await until(lambda: tight.node.space.free in range(half_of_the_need + 1, 1 << 39), 5, step=0.002):
+            tight.disk.fill(half_of_the_need)
+            assert await until(lambda: tight.node.space.free <= half_of_the_need, step=0.002), describe(made.cluster)
         await order(made, parent)
         assert await until(lambda: leader(made, parent).splitting.report, step=0.002), describe(made.cluster)
         assert leader(made, parent).splitting.report.obstacle.startswith(f"Node {tight.name} lacks disk space")
