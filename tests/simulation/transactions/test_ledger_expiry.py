@@ -47,7 +47,7 @@ def test_no_row_goes_before_the_marks_of_its_transaction(seed):
     assert not _violations(seed)
 
 
-MUTANTS = Mutants(lambda seed, _: _violations(seed), seeds=range(1, 40))
+MUTANTS = Mutants(lambda seed, _: _violations(seed), seeds=range(1, 80))
 MUTANTS.add("the sweep ignores marks", None, "instead of", replaced(LedgerSweep, "_is_finished_here", lambda *_: True))
 
 
