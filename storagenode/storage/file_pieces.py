@@ -8,6 +8,7 @@ keep the bytes of deleted rows. The tail of an overflow run does not, since LMDB
 """
 
 import struct
+from array import array
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final, NamedTuple
@@ -86,6 +87,8 @@ class FileCheck:
 
     def __init__(self, size: int) -> None:
         self.taken_bytes = 0
+        self.checksums = array("I")
+        """Of each page that was taken."""
         self._size = size
         self._check: StructureCheck | None = None
 
@@ -100,6 +103,8 @@ class FileCheck:
                 self._check = StructureCheck(state)
             self._check.take(pages)
         self.taken_bytes += len(pages)
+        size = self._check.state.page_bytes
+        self.checksums.extend(crc32(pages[at : at + size]) for at in range(0, len(pages), size))
         return pages
 
     def branches(self, start: int, end: int) -> list[int]:

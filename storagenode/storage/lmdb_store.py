@@ -10,6 +10,7 @@ recomputes it in slices (`row_sums`). Every write updates the sum in the same tr
 
 import copy
 import threading
+from array import array
 from collections.abc import Callable, Generator
 from contextlib import closing, suppress
 from functools import partial
@@ -26,6 +27,7 @@ from trizone.storagenode.storage.batch_writer import BatchWriter
 from trizone.storagenode.storage.checkpoints.keeping import Checkpoints
 from trizone.storagenode.storage.deflated_rows import inflate_item, is_intact_deflated
 from trizone.storagenode.storage.encrypted_rows import ItemPage, ReplicaKeys
+from trizone.storagenode.storage.file_pieces import as_broken
 from trizone.storagenode.storage.formats import read_format
 from trizone.storagenode.storage.integrity.checked_reads import Reading
 from trizone.storagenode.storage.large_stores import LargeStores
@@ -141,6 +143,11 @@ class LmdbStore:
     def is_proved(self) -> bool:
         """Whether its reads notice every wrong page. A file that came without a page table must be verified first."""
         return isinstance(self._environment, MemoryEnvironment) or self._environment.table.is_proved
+
+    def expect_pages(self, received: array[int]) -> None:
+        """Hold the disk to the checksums of a file that was just received and opened. Blocks. Raises StoreBroken."""
+        with as_broken():
+            self._on_disk().table.expect(received)
 
     def prove(self) -> None:
         """Take the present pages as the right ones, after a walk has verified the rows. Blocks. Raises OSError too."""

@@ -3,6 +3,7 @@
 Free pages stay holes, so the generation takes only the space of the pages in use.
 """
 
+from array import array
 from collections.abc import Iterator
 from itertools import takewhile
 from mmap import PAGESIZE
@@ -26,6 +27,11 @@ class ReceivedFile:
         self._size = size
         self._check = FileCheck(size)
         self._written_back = 0
+
+    @property
+    def checksums(self) -> array[int]:
+        """Those of the pages as they have arrived."""
+        return self._check.checksums
 
     def intact_parts(self, reply: SnapshotReply, first: int) -> list[bytes]:
         """Return the reply's pieces from number `first` on, as far as they are in order and intact. It is quick."""

@@ -94,6 +94,8 @@ class Download:
             while await self._run(partial(next, steps, False)):
                 on_step()
             store = await self._run(self.generation.open)
+            if isinstance(self._form, ReceivedFile):
+                await self._run(partial(store.expect_pages, self._form.checksums))
             store.keys = hosted.store.keys
             if (row := store.row(layout.ENCRYPTION_KEY)) is not None:
                 store.keys.learn_stored(row)

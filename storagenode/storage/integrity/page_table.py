@@ -67,6 +67,17 @@ class PageTable:
         for window in self._windows():
             self._require_window(read, window)
 
+    def expect(self, received: array[int]) -> None:
+        """Take the checksums that the pages of an unproved file had on their way to the disk, before it was opened."""
+        if self._written is None:  # opening it has proved or rewritten it all
+            return
+        checksums, written = self.checksums, set(self._written)
+        for number in range(META_PAGES, len(received)):
+            if checksums[number] == _UNKNOWN:
+                checksums[number] = received[number]
+            elif checksums[number] != received[number] and number not in written:
+                raise PageFault(f"page {number} is not what was written there")
+
     def prove(self, read: Read) -> None:
         """Learn the pages that the verification of the rows has not read, and from then on accept no others."""
         for window in self._windows():

@@ -2,6 +2,7 @@
 
 import asyncio
 import errno
+from pathlib import Path
 from random import Random
 from unittest.mock import patch
 
@@ -19,7 +20,7 @@ from tests.support.tiers import tiered
 from tests.support.waiting import until
 from trizone.cluster.wire.replication_pb2 import SnapshotReply
 from trizone.storagenode.replicas import pins
-from trizone.storagenode.storage.layout import ITEM
+from trizone.storagenode.storage.layout import ITEM, operation_ids_key
 from trizone.storagenode.storage.lmdb_generation import LmdbGeneration
 from trizone.storagenode.transfer.calls import PIECES_MAX
 from trizone.storagenode.trimming.leases import LEASE_S
@@ -212,6 +213,30 @@ DAMAGES = tiered(
     rotating=["leaf value: flipped", "free list: zeroed", "leaked page"],
     slow=["leaf: zeroed", "branch child: flipped", "overflow header: flipped", "overflow value: flipped", "meta"],
 )
+
+
+def test_a_page_that_changes_on_the_receivers_disk_is_not_taken_for_the_senders():
+    """The row sum omits operation ids, so only the page's checksum can show that one of their rows is gone."""
+
+    def open_damaged(generation, real=LmdbGeneration.open):
+        if not dropped:
+            path = Path(generation._folder.path, "data.mdb")
+            dropped.append(operation_ids_key(next(made[0].sender.store.operation_ids()).positions[0]))
+            put_back(path, Pages(path.read_bytes()).without_row(dropped[0]))
+        return real(generation)
+
+    async def story(rebuild, world):
+        made.append(rebuild)
+        await rebuild.prepare(world)
+        world.node(rebuild.target).stores_are_damaged = True
+        await rebuild.begin()
+        await rebuild.finish()
+        assert dropped
+        assert len(rebuild.offers) == 2
+
+    made, dropped = [], []
+    with patch.object(LmdbGeneration, "open", open_damaged):
+        run_rebuild(story, expected_errors=REPAIR)
 
 
 @pytest.mark.parametrize("damage", DAMAGES)
