@@ -79,9 +79,9 @@ def cpu_seconds(pids: Iterable[int]) -> float:
 
 
 def machine_cpu_seconds() -> float:
-    """Return the user and system time that all programs have used so far."""
-    user, nice, system = Path("/proc/stat").read_text().split()[1:4]  # proc(5)
-    return (int(user) + int(nice) + int(system)) / os.sysconf("SC_CLK_TCK")
+    """Return the user and system time that all programs have used so far, and what the hypervisor has withheld."""
+    user, nice, system, *_, stolen = Path("/proc/stat").read_text().split()[1:9]  # proc(5)
+    return (int(user) + int(nice) + int(system) + int(stolen)) / os.sysconf("SC_CLK_TCK")
 
 
 def settle(pids: Sequence[int]) -> float:
