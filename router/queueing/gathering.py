@@ -2,7 +2,7 @@
 
 Each batch has a large fixed cost in the router and the nodes, and requests that arrive at random times would each pay
 it. So under load, starting some requests opens a *window*. Those that arrive in it start together at its end, and
-writes at every second end. The window grows with the rate of requests, and again once the router is short of CPU.
+writes at every second end. The window grows with the router's use of the CPU.
 
 Waiting helps only if more requests will come. So there is no window at a low rate or for a few clients, and one ends
 early when the clients that were active lately all wait for answers.
@@ -21,12 +21,10 @@ REQUESTS_MAX: Final = 32
 CLIENTS_MIN: Final = 8
 RATE_MIN: Final = 800
 """There is no window for fewer clients, or fewer requests a second."""
-WINDOW_S, FULL_RATE = 0.002, 1_600
-"""The window from this rate on. It is shorter in proportion at a lower one."""
-BUSY_FACTOR: Final = 2
-"""How much longer the window is while the router is short of CPU."""
+SHORT_WINDOW_S, WINDOW_S, BUSY_WINDOW_S = 0.001, 0.002, 0.004
+"""For a router that idles for most of the time, one that does not, and one that is short of CPU."""
 BUSY_SHARE: Final = 2 / 3
-"""Its window then ends early once this share of the clients waits in it."""
+"""The last one ends early once this share of the clients waits in it."""
 WRITE_WINDOWS: Final = 2
 """A message with writes costs several times as much as one with reads."""
 PERIOD_S: Final = 0.25
@@ -54,10 +52,9 @@ def plan_windows(crowds: list[int], lasting: int, elapsed_s: float, cpu: Callabl
     crowd = sorted(crowds)[int(CROWD_QUANTILE * len(crowds))]
     if (clients := crowd - lasting) < CLIENTS_MIN:
         return WindowPlan()
-    seconds = WINDOW_S * min(rate / FULL_RATE, 1)
-    if cpu().has_headroom:
-        return WindowPlan(seconds, crowd, REQUESTS_MAX)
-    return WindowPlan(BUSY_FACTOR * seconds, crowd, min(BUSY_SHARE * clients, REQUESTS_MAX), is_busy=True)
+    if (use := cpu()).has_headroom:
+        return WindowPlan(SHORT_WINDOW_S if use.spare >= use.busy else WINDOW_S, crowd, REQUESTS_MAX)
+    return WindowPlan(BUSY_WINDOW_S, crowd, min(BUSY_SHARE * clients, REQUESTS_MAX), is_busy=True)
 
 
 class Gathering[Request]:

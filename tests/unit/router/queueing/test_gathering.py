@@ -11,7 +11,7 @@ from trizone.cluster.runtime.cpu import CpuUse
 from trizone.router.queueing.gathering import REQUESTS_MAX, Gathering
 
 SERVICE_S = 0.002
-SHORT_OF_CPU = CpuUse(0.9, 0.0)
+HALF_BUSY, SHORT_OF_CPU = CpuUse(0.6, 0.4), CpuUse(0.9, 0.0)
 
 
 class Clients:
@@ -70,18 +70,18 @@ def at_rate(rate, **options):
 
 
 def test_requests_that_arrive_at_random_times_share_batches():
-    clients = at_rate(4000)
+    clients = at_rate(4000, cpu=lambda: HALF_BUSY)
     assert sum(clients.batches) == 4000
     assert mean(clients.batches) > 6
     assert max(clients.waits[False]) <= 0.00201 < max(clients.waits[True]) <= 0.00401
 
 
-def test_the_window_grows_with_the_rate_and_on_a_router_that_is_short_of_cpu_up_to_the_setting():
+def test_the_window_grows_with_the_use_of_the_cpu_up_to_the_setting():
     def short_of_cpu(**options):
         return at_rate(4000, cpu=lambda: SHORT_OF_CPU, **options)
 
-    loads = at_rate(1200, service_s=0.006), at_rate(4000), short_of_cpu(window_s_max=0.003), short_of_cpu()
-    assert [max(each.waits[False]) for each in loads] == pytest.approx([0.0015, 0.002, 0.003, 0.004], rel=0.15)
+    loads = at_rate(4000), at_rate(4000, cpu=lambda: HALF_BUSY), short_of_cpu(window_s_max=0.003), short_of_cpu()
+    assert [max(each.waits[False]) for each in loads] == pytest.approx([0.001, 0.002, 0.003, 0.004], rel=0.15)
 
 
 @pytest.mark.parametrize(("rate", "window_s_max"), [(400, 0.004), (4000, 0.0)], ids=["light load", "turned off"])
