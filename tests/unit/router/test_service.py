@@ -18,6 +18,7 @@ from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.settings import RouterSettings
 from trizone.cluster.wire import admin_pb2
 from trizone.router.collector import RouterMetrics
+from trizone.router.queueing import gathering
 from trizone.router.service import ListenError, Router
 from trizone.toolkit.client.status_model import status_of
 
@@ -66,6 +67,23 @@ async def test_it_serves_once_it_has_a_catalog(auto_admin: EmptyAutoAdmin) -> No
     assert answer.startswith(b"HTTP/1.1 200 OK\r\n")
     assert json.loads(answer.partition(b"\r\n\r\n")[2]) == {"TableNames": []}
     await router.stop()
+
+
+@pytest.mark.parametrize(("seconds", "most"), [(0.004, 10), (0.0, 0)])
+async def test_windows_are_planned_by_the_unanswered_requests(auto_admin, monkeypatch, seconds, most) -> None:
+    def plan(crowds, *_):
+        counted.extend(crowds)
+        return gathering.WindowPlan()
+
+    counted = []
+    monkeypatch.setattr(gathering, "plan_windows", plan)
+    monkeypatch.setattr(gathering, "PERIOD_S", -1)
+    auto_admin.open.set()
+    router = router_of(auto_admin, gather_seconds_max=seconds)
+    await router.start(shared=False)
+    assert (await ask(router.address, b"GET / HTTP/1.1\r\n\r\n" * 9 + LIST)).count(b"HTTP/1.1 200 OK") == 10
+    await router.stop()
+    assert max(counted, default=0) == most
 
 
 async def test_two_routers_share_a_port_and_have_one_each(auto_admin: EmptyAutoAdmin) -> None:
