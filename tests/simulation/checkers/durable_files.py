@@ -36,6 +36,7 @@ class DurableLog:
     def __init__(self, disk: SimulatedDisk) -> None:
         self._disk, self._index = disk, LogIndex()
         self._oldest = self._segment = self._offset = 0
+        self._skipped_in = 0  # the last segment in which a damaged frame has made the index useless
 
     @property
     def replicas(self) -> dict[int, LocalReplica]:
@@ -44,7 +45,9 @@ class DurableLog:
 
     @property
     def is_damaged(self) -> bool:
-        """Whether a bit of a segment has flipped."""
+        """Whether a bit of a segment has flipped, or one is left whose entries such a bit has kept out of the index."""
+        if self._skipped_in >= max(self._oldest, 1):
+            return True
         return any(self._disk.is_damaged(path) for path in self._disk.files() if path.startswith(LOG))
 
     def read_names(self, paths: list[str]) -> None:
@@ -80,7 +83,7 @@ class DurableLog:
             except UnexpectedRecord:
                 if not self.is_damaged:
                     raise
-                self._index = LogIndex()  # a damaged frame was skipped, so only the next segment tells more
+                self._index, self._skipped_in = LogIndex(), self._segment  # only the next segment tells more
             self._offset = frames.align(start + header.length)
 
     def payload(self, replica: LocalReplica, position: int) -> bytes:
