@@ -47,7 +47,7 @@ def plan_windows(crowds: list[int], lasting: int, elapsed_s: float, cpu: Callabl
 
     `lasting` of those were under way throughout, like long polls, and stand for no client that will soon send more.
     """
-    if (rate := len(crowds) / elapsed_s) < RATE_MIN:
+    if len(crowds) / elapsed_s < RATE_MIN:
         return WindowPlan()
     crowd = sorted(crowds)[int(CROWD_QUANTILE * len(crowds))]
     if (clients := crowd - lasting) < CLIENTS_MIN:
