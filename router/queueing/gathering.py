@@ -24,7 +24,7 @@ RATE_MIN: Final = 800
 SHORT_WINDOW_S, WINDOW_S, BUSY_WINDOW_S = 0.001, 0.002, 0.004
 """For a router that idles for most of the time, one that does not, and one that is short of CPU."""
 BUSY_SHARE: Final = 2 / 3
-"""The last one ends early once this share of the clients waits in it."""
+"""The last one ends early once this share of the unanswered requests waits in it."""
 WRITE_WINDOWS: Final = 2
 """A message with writes costs several times as much as one with reads."""
 PERIOD_S: Final = 0.25
@@ -50,11 +50,11 @@ def plan_windows(crowds: list[int], lasting: int, elapsed_s: float, cpu: Callabl
     if len(crowds) / elapsed_s < RATE_MIN:
         return WindowPlan()
     crowd = sorted(crowds)[int(CROWD_QUANTILE * len(crowds))]
-    if (clients := crowd - lasting) < CLIENTS_MIN:
+    if crowd - lasting < CLIENTS_MIN:
         return WindowPlan()
     if (use := cpu()).has_headroom:
         return WindowPlan(SHORT_WINDOW_S if use.spare >= use.busy else WINDOW_S, crowd, REQUESTS_MAX)
-    return WindowPlan(BUSY_WINDOW_S, crowd, min(BUSY_SHARE * clients, REQUESTS_MAX), is_busy=True)
+    return WindowPlan(BUSY_WINDOW_S, crowd, min(BUSY_SHARE * crowd, REQUESTS_MAX), is_busy=True)
 
 
 class Gathering[Request]:
@@ -87,6 +87,8 @@ class Gathering[Request]:
         """Start the request after this iteration of the event loop, or at the end of a window."""
         self.waiting.append(request)
         self._are_writes.append(is_write)
+        if self._plan.is_busy and self._window is None:  # the last one may have passed while the loop was occupied
+            self._open_window()
         if not self._is_due and (self._window is None or self._ends_early()):
             self._is_due = True
             asyncio.get_running_loop().call_soon(self._end_iteration)
@@ -99,7 +101,7 @@ class Gathering[Request]:
         if len(self.waiting) >= plan.waiting:
             return True
         # A busy router's reads still gain from those that are about to be answered. The lanes hold writes back anyway.
-        return self._unanswered() == plan.unanswered and (not plan.is_busy or any(self._are_writes))
+        return (not plan.is_busy or any(self._are_writes)) and self._unanswered() == plan.unanswered
 
     def _end_iteration(self) -> None:
         self._is_due = False
@@ -127,14 +129,17 @@ class Gathering[Request]:
     def _start_batch(self, requests: list[Request]) -> None:
         self.started += len(requests)
         if self._window_s_max:
-            loop = asyncio.get_running_loop()
-            self._count(len(requests), loop.time())
+            self._count(len(requests), asyncio.get_running_loop().time())
             if self._window is not None:
                 self._window.cancel()
-            seconds = min(self._plan.seconds, self._window_s_max)
-            # Writes may still wait when the load has fallen.
-            self._window = loop.call_later(seconds, self._end_window) if seconds or self.waiting else None
+                self._window = None
+            if self.waiting or (self._plan.seconds and not self._plan.is_busy):
+                self._open_window()
         self._start(requests)
+
+    def _open_window(self) -> None:
+        seconds = min(self._plan.seconds, self._window_s_max)
+        self._window = asyncio.get_running_loop().call_later(seconds, self._end_window)
 
     def _count(self, starting: int, now: float) -> None:
         """Add the requests that start now to the period, and plan the windows if it is over."""

@@ -115,6 +115,21 @@ def test_few_clients_do_not_wait_beside(lasting, burst, cpu):
     assert clients.longest_wait_s == 0
 
 
+def test_a_busy_routers_window_begins_with_its_first_request():
+    async def main():
+        await clients.arrive(4000, 0.6)
+        await asyncio.sleep(0.01)
+        clients.batches.clear()
+        first = asyncio.create_task(clients.request())
+        await asyncio.sleep(0.003)
+        await asyncio.gather(first, clients.request())
+
+    clients = Clients(cpu=lambda: SHORT_OF_CPU)
+    clients.random.random = lambda real=Random(2).random: 0.25 + 0.75 * real()  # only reads
+    run_virtual(main())
+    assert clients.batches == [2]
+
+
 def test_a_burst_in_a_window_starts_in_its_order_and_counts_for_its_iteration_only():
     async def main():
         await clients.arrive(4000, 0.6)
