@@ -14,7 +14,7 @@ from weakref import WeakSet
 
 from trizone.cluster.runtime.executor import BlockingExecutor
 from trizone.replication.membership import Membership
-from trizone.storagenode.core.store_errors import DAMAGE, StoreError
+from trizone.storagenode.core.store_errors import DAMAGE, StoreBroken, StoreError
 from trizone.storagenode.replicas.apply_queue import ApplyQueue
 from trizone.storagenode.replicas.context import ReplicaContext, ReplicaEvents
 from trizone.storagenode.replicas.errors import ReplicaErrors
@@ -247,6 +247,8 @@ class StoreLifecycle:
             except (StoreError, OSError, *DAMAGE):
                 raise
             except Exception as error:
+                if not self._store.is_proved:  # its rows may be anything until they have been verified
+                    raise StoreBroken(f"a row cannot be read: {error!r}") from error
                 self.errors.add(ReplicaWork.APPLYING, error, self._store.applied().position)
         return halted_machine(self._store)
 

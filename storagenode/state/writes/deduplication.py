@@ -28,7 +28,7 @@ from trizone.storagenode.state.writes.unwritten_answers import UnwrittenAnswers
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.paging.lookups import RowRange
 from trizone.storagenode.storage.paging.probe import RowProbe
-from trizone.storagenode.storage.store import StoreRows
+from trizone.storagenode.storage.store import StoreBroken, StoreRows
 
 STEP_IDS = 1024
 """Loading so many ids takes under two milliseconds."""
@@ -53,6 +53,9 @@ class IdReader:
         """Read at least `count` more ids, and return whether none is left. Raises StoreBroken."""
         with closing(store.operation_ids(self._next_position)) as rows:
             for row in rows:
+                # A row's checksum omits its key, which has the position, and the row sum omits the row.
+                if row.positions[0] < self._next_position or row.positions[-1] > store.applied().position:
+                    raise StoreBroken("a row of operation ids is out of place")
                 self._ids.add_all(*row)
                 self._next_position = row.positions[-1] + 1
                 count -= len(row.ids)

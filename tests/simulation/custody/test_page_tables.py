@@ -15,6 +15,7 @@ from tests.support.damage.pages import Pages, damaged, put_back
 from trizone.storagenode.replicas.health import Damage, HealthState
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.checkpoints.table_files import FILE_NAMES
+from trizone.storagenode.storage.store import SCHEMA
 from trizone.storagenode.transfer.fetch import FetchOutcome
 from trizone.storagenode.transfer.installer import Installer
 from trizone.storagenode.upkeep import reopening
@@ -101,6 +102,28 @@ def test_a_row_that_a_stopped_node_has_lost_is_fetched_from_a_peer(has_table):
         await scene.wait(lambda: victim.node.upkeep.repairs.repaired)
         await scene.world.settle()
         assert fetched(scene) == [1, 0, 0]
+        scene.world.check()
+
+    tell(story)
+
+
+@pytest.mark.parametrize("row", ["schema", "operation ids"])
+def test_a_row_that_an_unverified_store_cannot_load_counts_as_damage(row):
+    async def story(scene, folders):
+        victim = scene.nodes[0]
+        pages = Pages((path := folders[victim] / "data.mdb").read_bytes())
+        key = max(key for key in pages.rows if key.startswith(layout.OPERATION_IDS))
+        data, at = bytearray(pages.data), pages.rows[key][1] + 2  # a high byte of the position
+        if row == "schema":
+            key = layout.meta_key(SCHEMA)
+            at = data.index(b"{", pages.rows[key][1] + len(key))
+        data[at] ^= 1
+        victim.store_disk.note_damage(path)
+        put_back(path, data)
+        lose_table(victim, folders[victim])
+        await scene.on_each(scene.start)
+        await scene.wait(lambda: victim.node.upkeep.repairs.repaired)
+        await scene.world.settle()
         scene.world.check()
 
     tell(story)
