@@ -20,7 +20,7 @@ class Clients:
     def __init__(self, window_s_max=0.004, cpu=CpuUse, service_s=SERVICE_S):
         self.unanswered, self.batches, self.waits = 0, [], {False: [], True: []}
         self.gathering = Gathering(self._start, window_s_max, lambda: self.unanswered, cpu)
-        self.random, self.service_s = Random(1), service_s
+        self.random, self.service_s, self.writes_share = Random(1), service_s, 0.25
 
     def _start(self, requests):
         loop = asyncio.get_running_loop()
@@ -30,7 +30,7 @@ class Clients:
             loop.call_later(self.service_s, answer.set_result, None)
 
     async def request(self):
-        loop, is_write = asyncio.get_running_loop(), self.random.random() < 0.25
+        loop, is_write = asyncio.get_running_loop(), self.random.random() < self.writes_share
         self.unanswered += 1
         self.gathering.add((loop.time(), is_write, answer := loop.create_future()), is_write=is_write)
         await answer
@@ -125,7 +125,7 @@ def test_a_busy_routers_window_begins_with_its_first_request():
         await asyncio.gather(first, clients.request())
 
     clients = Clients(cpu=lambda: SHORT_OF_CPU)
-    clients.random.random = lambda real=Random(2).random: 0.25 + 0.75 * real()  # only reads
+    clients.writes_share = 0
     run_virtual(main())
     assert clients.batches == [2]
 
