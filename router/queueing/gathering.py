@@ -87,7 +87,8 @@ class Gathering[Request]:
         """Start the request after this iteration of the event loop, or at the end of a window."""
         self.waiting.append(request)
         self._are_writes.append(is_write)
-        if self._plan.is_busy and self._window is None:  # the last one may have passed while the loop was occupied
+        # A busy router's window begins here, since one that began with the last batch may have passed in starting it.
+        if self._plan.is_busy and self._window is None and self._unanswered() >= CLIENTS_MIN:
             self._open_window()
         if not self._is_due and (self._window is None or self._ends_early()):
             self._is_due = True

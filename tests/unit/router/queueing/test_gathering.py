@@ -115,11 +115,12 @@ def test_few_clients_do_not_wait_beside(lasting, burst, cpu):
     assert clients.longest_wait_s == 0
 
 
-def test_a_busy_routers_window_begins_with_its_first_request():
+@pytest.mark.parametrize(("others", "batches"), [(20, [2]), (0, [1, 1])])
+def test_a_busy_routers_window_begins_with_a_request_unless_its_clients_have_left(others, batches):
     async def main():
         await clients.arrive(4000, 0.6)
         await asyncio.sleep(0.01)
-        clients.batches.clear()
+        clients.batches, clients.unanswered = [], others
         first = asyncio.create_task(clients.request())
         await asyncio.sleep(0.003)
         await asyncio.gather(first, clients.request())
@@ -127,7 +128,7 @@ def test_a_busy_routers_window_begins_with_its_first_request():
     clients = Clients(cpu=lambda: SHORT_OF_CPU)
     clients.writes_share = 0
     run_virtual(main())
-    assert clients.batches == [2]
+    assert clients.batches == batches
 
 
 def test_a_burst_in_a_window_starts_in_its_order_and_counts_for_its_iteration_only():
