@@ -25,6 +25,7 @@ from trizone.dynamo.expressions.tree import Condition, Projection, Update, encod
 from trizone.dynamo.expressions.update_size import UpdateSize
 from trizone.dynamo.item import value_size
 from trizone.dynamo.reasons import Reason
+from trizone.dynamo.sized_cache import SizedCache
 from trizone.dynamo.values import AttributeValue, canonical_value
 
 EXPRESSION_SIZE_MAX = 4096
@@ -36,13 +37,14 @@ VALUES_SIZE_MAX = 2 << 20
 PLACEHOLDER_SIZE_MAX = 255
 """UTF-8 bytes of a placeholder, with its # or colon."""
 
-CACHE_ENTRIES_MAX = 4096
-CACHED_TEXT_SIZE_MAX = 1024
-CACHED_NAMES_MAX = 32
-CACHED_NAMES_SIZE_MAX = 1024
-"""Cache limits: characters per expression, number of placeholders, and characters of all names. Larger requests are
-compiled each time, because a cache full of them could take a gigabyte.
-"""
+CACHE_BYTES_MAX = 32 << 20
+"""The memory for templates. It holds about 10,000 short ones, or 200 updates of 100 attributes."""
+
+# Upper estimates of a template's memory, which the tests compare with tracemalloc's figures.
+_TEMPLATE_BYTES = 1536
+_BYTES_PER_CHARACTER = 96  # of an expression: two characters can make a path, with its tuple and its name
+_BYTES_PER_PLACEHOLDER = 192
+_BYTES_PER_NAME_CHARACTER = 12  # up to four in the string, four in its cached UTF-8, and a margin
 
 _NAME_KEY = re.compile(r"#[A-Za-z0-9_]+")
 _VALUE_KEY = re.compile(r":[A-Za-z0-9_]+")
@@ -146,11 +148,11 @@ def compile_expressions(
     return compiled
 
 
-_templates: dict[_Key, Compiled] = {}
+_templates: SizedCache[_Key, Compiled] = SizedCache(CACHE_BYTES_MAX)
 
 
 def _new_template(key: _Key, slots: list[AttributeValue]) -> Compiled:
-    """Compile a template, and cache it if it is small. A full cache is emptied."""
+    """Compile a template, and cache it."""
     texts, names, value_names = key[0], key[1] or (), key[2] or ()
     checks: list[tuple[str, types.Check]] = []
     try:
@@ -158,15 +160,21 @@ def _new_template(key: _Key, slots: list[AttributeValue]) -> Compiled:
     except ApiError:
         _check_values(tuple(checks), slots)  # a fault in a value that comes earlier in the text takes precedence
         raise
-    if (
-        len(names) + len(value_names) <= CACHED_NAMES_MAX
-        and sum(len(name) for _, name in names) <= CACHED_NAMES_SIZE_MAX
-        and max(map(len, filter(None, texts)), default=0) <= CACHED_TEXT_SIZE_MAX
-    ):
-        if len(_templates) >= CACHE_ENTRIES_MAX:
-            _templates.clear()
-        _templates[key] = template
+    _templates.put(key, template, _memory_of(key, template))
     return template
+
+
+def _memory_of(key: _Key, template: Compiled) -> int:
+    """Estimate the bytes that a template and its key take. An encoded tree repeats a name for each of its uses."""
+    texts, names, value_names = key[0], key[1] or (), key[2] or ()
+    trees = (template.encoded_update, template.encoded_condition, template.encoded_filter, template.encoded_projection)
+    return (
+        _TEMPLATE_BYTES
+        + _BYTES_PER_CHARACTER * sum(map(len, filter(None, texts)))
+        + _BYTES_PER_PLACEHOLDER * (len(names) + len(value_names))
+        + _BYTES_PER_NAME_CHARACTER * sum([len(name) for _, name in names])
+        + sum(map(len, trees))
+    )
 
 
 def _template(

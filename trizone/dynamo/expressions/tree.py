@@ -6,10 +6,18 @@ to storage node as msgpack (`encode`, `decode_condition`, `decode_update`, `deco
 """
 
 from collections.abc import Callable, Iterator, Sequence
-from functools import lru_cache
 from typing import Literal
 
 import msgspec
+
+from trizone.dynamo.sized_cache import cached_by_size
+
+CACHE_BYTES_MAX = 16 << 20
+"""The memory for each cache of what is derived from encoded trees."""
+
+# Upper estimates of an entry's memory. Six encoded bytes can make a path, with its tuple and its name.
+_ENTRY_BYTES = 512
+_BYTES_PER_ENCODED_BYTE = 48
 
 
 class Node(msgspec.Struct, frozen=True, array_like=True, tag=True, tag_field="node"):
@@ -177,13 +185,18 @@ def encode(tree: Condition | Update | Projection) -> bytes:
     return _encoder.encode(tree)
 
 
-@lru_cache(maxsize=1024)
+def cached_by_tree[Result](function: Callable[[bytes], Result]) -> Callable[[bytes], Result]:
+    """Cache a function of an encoded tree, as a table's requests repeat a few trees."""
+    return cached_by_size(function, lambda data: _ENTRY_BYTES + _BYTES_PER_ENCODED_BYTE * len(data), CACHE_BYTES_MAX)
+
+
+@cached_by_tree
 def decode_condition(data: bytes) -> Condition:
-    """The condition that `encode` wrote; cached, as a table's requests repeat a few trees."""
+    """The condition that `encode` wrote."""
     return _condition_decoder.decode(data)
 
 
-@lru_cache(maxsize=1024)
+@cached_by_tree
 def decode_update(data: bytes) -> Update:
     """The update that `encode` wrote."""
     return _update_decoder.decode(data)

@@ -1,5 +1,7 @@
 """What requests with expressions are refused for, before any item is read."""
 
+import gc
+import tracemalloc
 from typing import Any
 
 import pytest
@@ -8,6 +10,7 @@ from tests.support.expression_tables import Case, cases
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expressions.compile import compile_expressions
 from trizone.dynamo.expressions.reserved import RESERVED_WORDS
+from trizone.dynamo.sized_cache import SizedCache
 
 X: dict[str, Any] = {":x": {"S": "x"}}
 
@@ -147,18 +150,45 @@ def test_the_same_texts_share_their_trees() -> None:
     assert other.values == [{"N": "2"}]
 
 
+def _assignments(prefix: str, count: int) -> dict[str, Any]:
+    return {
+        "update": "SET " + ", ".join(f"#a{n} = :v{n}" for n in range(count)),
+        "names": {f"#a{n}": f"{prefix}{n}" for n in range(count)},
+        "values": {f":v{n}": {"N": "1"} for n in range(count)},
+    }
+
+
+def test_an_update_of_many_attributes_is_compiled_once() -> None:
+    one, other = (compile_expressions(**_assignments("name", 250)) for _ in range(2))
+    assert one.update is other.update
+
+
 @pytest.mark.parametrize(
-    "request_",
+    "request_of",
     [
-        {"update": "REMOVE " + "a" * 1024},
-        {"projection": "#a", "names": {"#a": "n" * 1025}},
-        {"projection": ",".join(f"#a{n}" for n in range(33)), "names": {f"#a{n}": f"a{n}" for n in range(33)}},
+        lambda name: {"projection": name},
+        lambda name: _assignments(name, 20),
+        lambda name: {"update": f"REMOVE {name}," + ",".join(a + b for a in "qxz" for b in "bcdefghijklm")},
+        lambda name: {"filter": f"{name} IN ({','.join('b' * 99)})"},
+        lambda name: {"projection": "#a", "names": {"#a": name + "😀" * 1000}},
+        lambda name: {"filter": f"a IN ({','.join(['#a'] * 20)})", "names": {"#a": name * 200}},
     ],
 )
-def test_large_requests_do_not_fill_the_cache(request_: dict[str, Any]) -> None:
-    one, other = compile_expressions(**request_), compile_expressions(**request_)
-    assert (one.update, one.projection) == (other.update, other.projection)
-    assert one.update is not other.update or one.projection is not other.projection
+def test_the_cache_keeps_within_its_memory(request_of: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    bytes_max = 1 << 20
+    cache: SizedCache[Any, Any] = SizedCache(bytes_max)
+    monkeypatch.setattr("trizone.dynamo.expressions.compile._templates", cache)
+    tracemalloc.start()
+    try:
+        compiled = 0
+        while len(cache) == compiled:
+            compile_expressions(**request_of(f"name{compiled}"))
+            compiled += 1
+        gc.collect()  # empties Python's lists of free objects
+        used, _ = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert bytes_max / 8 < used < bytes_max
 
 
 def test_values_of_each_request_are_checked() -> None:
