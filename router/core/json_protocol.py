@@ -7,11 +7,11 @@ import orjson
 from trizone.api.arns import Arns
 from trizone.api.http.messages import HttpRequest, HttpResponse
 from trizone.api.shapes.validation import OperationShape
+from trizone.cluster.runtime.json_steps import JsonPieces
 from trizone.cluster.runtime.steps import Steps, map_steps, slices
 from trizone.dynamo.errors import ApiError, serialization, validation
 from trizone.dynamo.throttling import ThrottledError
 from trizone.formats.json_size import count_marks, has_more_values
-from trizone.router.core.json_steps import JsonPieces
 
 LARGE_BYTES: Final = 32 << 10
 """A larger body is decoded and planned in steps. A batch of 25 items of 1 KB is smaller."""

@@ -18,6 +18,7 @@ from trizone.cluster.cost import Cost, write_cost
 from trizone.cluster.failures import error_of
 from trizone.cluster.requests.call import TableLockedError
 from trizone.cluster.requests.writes import PlainPut
+from trizone.cluster.runtime.json_steps import encoded_each
 from trizone.cluster.runtime.steps import Steps, map_steps
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, in_doubt, validation
@@ -30,7 +31,6 @@ from trizone.router.access.permissions import on_batch_write
 from trizone.router.core.api import OperationSpec
 from trizone.router.core.consumed import body_of, collection, consumed, is_brief
 from trizone.router.core.context import RequestContext
-from trizone.router.core.json_steps import encoded_each
 from trizone.router.core.plan import Call, Plan, Work
 from trizone.router.core.replies import retryable
 from trizone.router.core.request_weight import FIRST_TABLE, MEMBER_WEIGHT, Weight

@@ -13,6 +13,7 @@ import orjson
 from trizone.api.partiql.parse import Parsed, check_total_tokens, parse
 from trizone.api.partiql.statements import Delete, Select, Statement, Update, is_read, source_of
 from trizone.cluster.cost import read_size
+from trizone.cluster.runtime.json_steps import encoded_each
 from trizone.cluster.runtime.steps import Steps
 from trizone.dynamo.errors import ApiError, resource_not_found, transaction_canceled, validation
 from trizone.dynamo.reasons import Reason
@@ -24,7 +25,6 @@ from trizone.router.core.api import OperationSpec
 from trizone.router.core.conditions import wire_action
 from trizone.router.core.consumed import body_of, is_brief
 from trizone.router.core.context import RequestContext
-from trizone.router.core.json_steps import encoded_each
 from trizone.router.core.plan import Plan, Work, carry_out
 from trizone.router.core.request_weight import STATEMENT_TABLE, Weight
 from trizone.router.items.statement_members import statement_items

@@ -12,6 +12,7 @@ import msgspec
 import orjson
 
 from trizone.api.members import transaction_items
+from trizone.cluster.runtime.json_steps import encoded_each
 from trizone.cluster.runtime.steps import Steps, map_steps
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, validation
@@ -28,7 +29,6 @@ from trizone.router.core.api import OperationSpec
 from trizone.router.core.conditions import wire_condition, wire_update
 from trizone.router.core.consumed import body_of, is_brief
 from trizone.router.core.context import RequestContext
-from trizone.router.core.json_steps import encoded_each
 from trizone.router.core.plan import Plan, Work
 from trizone.router.core.request_weight import Weight
 from trizone.router.items.tables import with_tables

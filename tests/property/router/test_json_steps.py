@@ -6,9 +6,9 @@ import random
 import orjson
 import pytest
 
+from trizone.cluster.runtime import json_steps
+from trizone.cluster.runtime.json_steps import JsonPieces
 from trizone.cluster.runtime.steps import at_once
-from trizone.router.core import json_steps
-from trizone.router.core.json_steps import JsonPieces
 
 SCALARS = ["", "a", 'a"b', "\\", "],{", "é😀", 0, -1.5, 2**63, 2**70, True, None]
 NAMES = ["a", "b", "", '"', "\\", "é", ":", "}"]

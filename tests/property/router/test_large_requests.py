@@ -13,10 +13,10 @@ from trizone.api.http.messages import HttpRequest
 from trizone.cluster.faults.agent import FaultAgent
 from trizone.cluster.faults.messages import FaultState, FaultStatus
 from trizone.cluster.faults.model import Fault
+from trizone.cluster.runtime import json_steps
 from trizone.cluster.settings import RouterSettings
 from trizone.dynamo.errors import unavailable
 from trizone.router import gateway as gateway_module
-from trizone.router.core import json_steps
 
 FAULTS = [
     None,

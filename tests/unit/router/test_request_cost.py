@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from trizone.cluster.runtime.json_steps import JsonPieces
 from trizone.cluster.runtime.steps import at_once
 from trizone.dynamo import item as sizes
 from trizone.dynamo.errors import ApiError
@@ -14,7 +15,6 @@ from trizone.dynamo.expressions.update import apply_update
 from trizone.formats import json_size
 from trizone.router.apis.dynamodb import DYNAMODB
 from trizone.router.core.json_protocol import MEMBERS_MAX
-from trizone.router.core.json_steps import JsonPieces
 
 ONE = {"N": "1"}
 MANY = range(MEMBERS_MAX + 1)

@@ -1,6 +1,6 @@
 """Decodes, encodes and frees large JSON values in steps. Pure.
 
-The functions are generators, and at each `yield` the router may serve other requests (`cluster/runtime/steps.py`).
+The functions are generators, and at each `yield` a service may serve other requests (`steps.py`).
 
 msgspec finds where the members of a list or object end, without building them. orjson decodes every member, so the
 result is what `orjson.loads` makes of the whole text.
