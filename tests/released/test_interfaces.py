@@ -32,8 +32,10 @@ TROUBLES = {
     "impaired of status": lambda faults: faults.disk_full(f"{live.HOME}c-1"),
 }
 """The lists of the status that are empty in a healthy cluster, each with a fault that fills it."""
-OF_GLOBAL_TABLES = "GlobalTableVersion|MultiRegionConsistency|Replicas|LatestStream(Arn|Label)|StreamSpecification"
+OF_GLOBAL_TABLES = "GlobalTableVersion|Replicas|LatestStream(Arn|Label)|StreamSpecification"
 """The members that the described table has only with several regions."""
+AS_ON_AWS = "> Table > MultiRegionConsistency: gone"
+"""An eventually consistent table has no such member. CHANGES.md has the upgrade step."""
 EMPTY_KIND = "> disk_use > .* > snapshots: gone"
 """A kind of bytes is left out while it has none, and only a folder from an older release has snapshots."""
 
@@ -80,7 +82,7 @@ def test_json_metrics_health_checks_and_operations_are_kept(regions, tmp_path):
         for section, name in list(pending):
             expected = RECORDED[section][name]
             found = list(differences(expected, read(section, name, expected), section, name))
-            found = [each for each in found if not re.search(EMPTY_KIND, each)]
+            found = [each for each in found if not re.search(f"{EMPTY_KIND}|{AS_ON_AWS}", each)]
             if regions == 1:
                 found = [each for each in found if not re.search(f"> Table > ({OF_GLOBAL_TABLES}): gone", each)]
             if found:
