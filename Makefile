@@ -96,10 +96,11 @@ bench: $(READY_TO_DEVELOP)         ## requests per second, latency and CPU per r
 proto: $(READY_TO_DEVELOP)         ## generate trizone/cluster/wire/ from proto/
 	tools/proto
 
-generated: $(READY_TO_DEVELOP)     ## the tables of commands, settings and figures, and the manifests for Kubernetes, from their sources
+generated: $(READY_TO_DEVELOP)     ## the tables of commands, settings, figures and PartiQL, and the manifests for Kubernetes, from their sources
 	.venv/bin/python tools/command_table.py
 	.venv/bin/python tools/configuration.py
 	.venv/bin/python tools/kubernetes_rules.py
+	.venv/bin/python tools/partiql_tables.py
 	helm=$$(tools/conda-program kubernetes-helm helm) || exit 0; .venv/bin/python tools/kubernetes_manifests.py "$$helm"
 	.venv/bin/python -m bench.figures --render
 

@@ -17,6 +17,7 @@ from trizone.api.http.messages import HttpRequest, HttpResponse
 from trizone.api.members import Members
 from trizone.api.shapes.validation import OperationShape
 from trizone.cluster.runtime.imports import LazyMapping
+from trizone.cluster.runtime.steps import Steps
 from trizone.cluster.security.sigv4 import SERVICE
 from trizone.dynamo.errors import ApiError
 from trizone.router.core.access_request import AccessRequest, Permissions
@@ -55,6 +56,9 @@ class OperationSpec(msgspec.Struct, frozen=True):
     DynamoDB limits the rate of its control `plane`. `members` lists the items that a request reads or writes, and
     `group` says how several of them fail: one by one in a batch, or together. `actions` are the IAM actions that stand
     in for an operation which is not an action itself. With a `form`, the keys of its requests can travel in groups.
+
+    `large_bytes` replaces the size above which a request is handled in steps, if its bytes cost more than those of
+    items. `prepare` does a large request's work that would otherwise fall on its authorization and planning.
     """
 
     plan: Planner
@@ -65,6 +69,8 @@ class OperationSpec(msgspec.Struct, frozen=True):
     actions: tuple[str, ...] = ()
     weight: Weight = Weight()
     form: type[Form] | None = None
+    large_bytes: int = 0
+    prepare: Callable[[dict[str, Any]], Steps[None]] | None = None
 
 
 class ApiProtocol(Protocol):

@@ -1,17 +1,30 @@
-"""Lists the items that PartiQL statements read or write, for fault injection and for the display of requests."""
+"""Goes through a request's PartiQL statements: parses them ahead, and lists their items for faults and displays."""
 
-from typing import Any
+from typing import Any, Final
 
 from trizone.api.members import RequestMember, equalities
-from trizone.api.partiql.parse import parse
+from trizone.api.partiql.parse import parse, parse_ahead
 from trizone.api.partiql.statements import Exists, Insert, is_read, source_of
 from trizone.api.table_names import table_name
+from trizone.cluster.runtime.steps import Steps
 from trizone.dynamo.errors import ApiError
+
+STATEMENTS_LARGE_BYTES: Final = 2 << 10
+"""A larger request is parsed and planned in steps. This much takes up to 10 ms if all its shapes are new."""
+
+
+def parse_statements(body: dict[str, Any]) -> Steps[None]:
+    """Parse a large request's statements in steps, so that its later stages find them cached."""
+    return parse_ahead([each["Statement"] for each in _statements(body)])
 
 
 def statement_items(_operation: str, body: dict[str, Any]) -> list[RequestMember]:
     """Return one member for each statement of a batch, a transaction or a single ExecuteStatement."""
-    return list(map(_statement, body.get("Statements") or body.get("TransactStatements") or [body]))
+    return list(map(_statement, _statements(body)))
+
+
+def _statements(body: dict[str, Any]) -> list[dict[str, Any]]:
+    return body.get("Statements") or body.get("TransactStatements") or [body]
 
 
 def _statement(request: dict[str, Any]) -> RequestMember:

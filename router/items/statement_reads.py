@@ -31,6 +31,7 @@ from trizone.api.partiql.statements import Select
 from trizone.cluster.cost import item_cost, read_size
 from trizone.cluster.failures import error_of
 from trizone.cluster.key_range import ALL_KEYS
+from trizone.cluster.runtime.steps import at_once
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, unusable_index, validation
 from trizone.dynamo.expressions import tree
@@ -50,6 +51,8 @@ from trizone.router.reads.read_target import ReadTarget, read_target
 
 NARROWING_WORK_MAX = 5_000
 """Partition keys times values of a statement. Above this its ranges are read whole, which bounds the router's work."""
+NARROWING_AT_ONCE_MAX = 200
+"""More such work is done in steps, since each unit takes up to 20 µs."""
 READS_MAX = 200
 """If narrowing would split a statement into more reads, each partition key is read in one piece."""
 
@@ -192,7 +195,7 @@ async def _read_partition_key(read: _Read, number: int, page: Page, context: Req
     if mistyped_key(key_condition, read.values, read.target.table):
         page.round_up()
         return False
-    spans, limit_left = _spans(read, key_condition), page.limit_left
+    spans, limit_left = await _spans(read, key_condition, context), page.limit_left
     if number == read.start.number and read.start.key is not None:
         after = _row_within(read, *_bounds(read.target, read.values, key_condition))
         spans = [span for span in spans if _reaches_beyond(span, after)]
@@ -209,13 +212,14 @@ async def _read_partition_key(read: _Read, number: int, page: Page, context: Req
     return False
 
 
-def _spans(read: _Read, key_condition: tree.Condition) -> list[QueryRange]:
+async def _spans(read: _Read, key_condition: tree.Condition, context: RequestContext) -> list[QueryRange]:
     """The parts of a range that can match the filter, in the order of reading."""
     reading, keys, in_table = read.reading, read.target.keys, read.target.index is None
-    narrows = not read.start.in_key_order and len(reading.ranges) * len(read.values) <= NARROWING_WORK_MAX
-    spans = Spans(key_condition, keys, partial(_bounds, read.target, read.values)).matching(
-        reading.filter if narrows else None
-    )
+    work = len(reading.ranges) * len(read.values)
+    narrows = not read.start.in_key_order and work <= NARROWING_WORK_MAX
+    whole = Spans(key_condition, keys, partial(_bounds, read.target, read.values))
+    steps = whole.matching(reading.filter if narrows else None)
+    spans = await context.steps.run(steps) if narrows and work > NARROWING_AT_ONCE_MAX else at_once(steps)
     if len(spans) * len(reading.ranges) > READS_MAX:
         spans = [(spans[0][0], spans[-1][1])]
     return [

@@ -173,6 +173,7 @@ def test_systemd_takes_the_unit(tmp_path: Path) -> None:
     [
         ("configuration.py", "docs/running/configuration.md"),
         ("kubernetes_rules.py", "deploy/helm/trizone/files/rules.yaml"),
+        ("partiql_tables.py", "trizone/api/partiql/parse_tables.json"),
     ],
 )
 def test_generated_files_are_fresh(tool: str, made: str, tmp_path: Path) -> None:

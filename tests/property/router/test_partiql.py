@@ -12,6 +12,7 @@ from trizone.api.partiql.planning import plan_select
 from trizone.api.partiql.spans import Spans
 from trizone.api.partiql.statements import Select
 from trizone.api.partiql.words import FUNCTIONS, KEYWORDS
+from trizone.cluster.runtime.steps import at_once
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expressions.compile import Compiled
 from trizone.dynamo.expressions.condition import holds
@@ -146,7 +147,7 @@ def test_spans_hold_each_matching_row_once(where):
     def bounds(key_condition):
         return ReadTarget(stored, stored).bounds(Compiled(key_condition=key_condition, values=slots))
 
-    spans = Spans(condition.left, stored.keys, bounds).matching(condition.right)
+    spans = at_once(Spans(condition.left, stored.keys, bounds).matching(condition.right))
     assert spans == sorted(spans)
     for item in _ITEMS:
         count = sum(start <= row_key(stored.keys, types, item) < end for start, end in spans)

@@ -1,19 +1,16 @@
-"""Builds a PartiQL statement from the syntax tree of `grammar.py`, bottom-up and without recursion.
+"""Builds a PartiQL statement from the syntax tree of `grammar.lark`, bottom-up and without recursion.
 
 Expressions first become *terms* (`terms.py`). The enclosing clause then makes each a path, a value or a condition.
 Values are not stored in the statement: each gets a numbered *slot*, which is filled for every request.
 """
 
 from collections.abc import Callable, Sequence
+from itertools import batched
 from typing import Any, cast
-
-from lark import Token, Tree
-from lark.exceptions import VisitError
-from lark.visitors import Transformer_NonRecursive
 
 from trizone.api.partiql import statements
 from trizone.api.partiql.conditions import Conditions, checked, unsupported_operator
-from trizone.api.partiql.faults import token_position
+from trizone.api.partiql.lalr import STEP_SIZE, Child, Tree
 from trizone.api.partiql.slots import Slots
 from trizone.api.partiql.terms import (
     Attribute,
@@ -27,8 +24,10 @@ from trizone.api.partiql.terms import (
     Test,
     Tuple,
 )
+from trizone.api.partiql.tokens import Token, token_position, unquoted
 from trizone.api.partiql.updates import Updates
-from trizone.dynamo.errors import ApiError, validation
+from trizone.cluster.runtime.steps import Steps
+from trizone.dynamo.errors import validation
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.parser import MalformedError
 from trizone.dynamo.expressions.paths import check_apart
@@ -40,28 +39,42 @@ _EMPTY_NAME = "Path component cannot be an empty string"
 type _Children = list[Any]
 
 
-def build(syntax: Tree[Token], slots: Slots) -> tuple[statements.Statement, int]:
+def build(syntax: Tree, slots: Slots) -> Steps[tuple[statements.Statement, int]]:
     """Return the statement and its number of parameters, and add its values to `slots`. Raises ValidationException."""
     builder = _Builder(slots)
+    built: list[Any] = []
     try:
-        statement = builder.transform(syntax)
-    except VisitError as error:
-        if isinstance(error.orig_exc, ApiError):
-            raise error.orig_exc from None
-        if isinstance(error.orig_exc, MalformedError):
-            raise validation(str(error.orig_exc)) from None
-        raise
-    return cast(statements.Statement, statement), builder.parameters
+        for some in batched(_children_first(syntax), STEP_SIZE, strict=False):
+            yield
+            for part in some:
+                if isinstance(part, Tree):
+                    first = len(built) - len(part.children)
+                    built[first:] = [getattr(builder, part.data)(built[first:])]
+                else:
+                    built.append(part)
+    except MalformedError as error:
+        raise validation(str(error)) from None
+    return built[0], builder.parameters
 
 
-class _Builder(Transformer_NonRecursive[Token, Any]):
-    """A Lark transformer with one method per grammar rule.
+def _children_first(syntax: Tree) -> list[Child]:
+    """Return all parts of the tree from left to right, each after its children."""
+    parts = []
+    waiting: list[Child] = [syntax]
+    while waiting:
+        parts.append(part := waiting.pop())
+        if isinstance(part, Tree):
+            waiting += part.children
+    return parts[::-1]
+
+
+class _Builder:
+    """Has one method per grammar rule.
 
     Each method gets the results of the rule's children as `parts`, with None for an optional child that is absent.
     """
 
     def __init__(self, slots: Slots) -> None:
-        super().__init__(visit_tokens=False)
         self._slots = slots
         self._conditions = Conditions(slots)
         self._updates = Updates(slots)
@@ -128,7 +141,7 @@ class _Builder(Transformer_NonRecursive[Token, Any]):
         columns: dict[str, tree.Path] = {}
         for term in parts:
             if not isinstance(term, Attribute):
-                return None, (), f"Unexpected path component at {token_position(term.token)}"
+                return None, (), f"Unexpected path component at {self._slots.lasting_position(term.token)}"
             if (name := _column(term.path)) in columns:
                 return None, (), f"Duplicate identifiers in select clause: {name}"
             columns[name] = checked(term.path)
@@ -248,19 +261,19 @@ class _Builder(Transformer_NonRecursive[Token, Any]):
         sign, term = parts
         if isinstance(term, Scalar) and term.kind == "N":
             negated = str(term.content)[1:] if str(term.content).startswith("-") else f"-{term.content}"
-            return Scalar("N", negated, sign) if sign == "-" else term
+            return Scalar("N", negated, sign, term.start) if sign == "-" else term
         if isinstance(term, Sum) and term.unary:  # the error names the innermost sign
             return term
         return Sum(cast(Any, str(sign)), term, term, sign, unary=True)
 
     def string(self, parts: _Children) -> Term:
-        return Scalar("S", unquoted(parts[0]), parts[0])
+        return Scalar("S", unquoted(parts[0]), parts[0], parts[0].start)
 
     def number(self, parts: _Children) -> Term:
-        return Scalar("N", str(parts[0]), parts[0])
+        return Scalar("N", str(parts[0]), parts[0], parts[0].start)
 
     def truth(self, parts: _Children) -> Term:
-        return Scalar("BOOL", parts[0].lower() == "true", parts[0])
+        return Scalar("BOOL", parts[0].lower() == "true", parts[0], parts[0].start)
 
     def null(self, parts: _Children) -> Term:
         return Scalar("NULL", True, parts[0])
@@ -331,14 +344,6 @@ def _collection(kind: Any, parts: _Children) -> Term:
     opening = [part for part in parts if isinstance(part, Token)]
     members = tuple([part for part in parts if not isinstance(part, Token)])
     return Collection(kind, members, opening[0] if opening else members[0].token)
-
-
-def unquoted(token: Token) -> str:
-    """Return the text of a string or name without its quotes. A doubled quote inside stands for one."""
-    quote = token[0]
-    if quote in "'\"":
-        return token[1:-1].replace(quote * 2, quote)
-    return str(token)
 
 
 def _column(path: tree.Path) -> str:

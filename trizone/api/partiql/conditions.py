@@ -7,9 +7,9 @@ refers to it by a numbered *slot*. Checks of values are added to `Slots.checks`,
 from collections.abc import Mapping
 from typing import cast
 
-from trizone.api.partiql.faults import malformed, token_position
 from trizone.api.partiql.slots import Slots
 from trizone.api.partiql.terms import Attribute, Collection, FunctionCall, MissingLiteral, Scalar, Sum, Term, Test
+from trizone.api.partiql.tokens import malformed, token_position
 from trizone.dynamo.errors import validation
 from trizone.dynamo.expressions import tree, types
 from trizone.dynamo.expressions.paths import check_depth, shown

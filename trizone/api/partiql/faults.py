@@ -1,4 +1,4 @@
-"""Translates the syntax errors of the Lark parser in `grammar.py` into DynamoDB's PartiQL error messages.
+"""Translates the syntax errors of the parser in `lalr.py` into DynamoDB's PartiQL error messages.
 
 DynamoDB's parser distinguishes a few kinds of error. The kind follows from the unexpected token, the previous token and
 the expected tokens. Messages: the Parity Suite, AWS's fidelity tests, and the
@@ -12,14 +12,10 @@ A token's *kind* is the name of its terminal in the grammar. The helpers share t
     kinds     the kinds of all tokens of the statement
 """
 
-from lark import Token, Tree
-from lark.exceptions import UnexpectedToken
-
+from trizone.api.partiql.lalr import END, Tree, UnexpectedTokenError
+from trizone.api.partiql.tokens import malformed
 from trizone.dynamo.errors import ApiError, validation
 
-_NOT_WELL_FORMED = "Statement wasn't well formed, can't be processed: "
-
-_END = "$END"
 _BRACKETS = {
     "_CLOSE": "RIGHT_PAREN",
     "_CLOSE_LIST": "RIGHT_BRACKET",
@@ -66,30 +62,20 @@ _EXPRESSIONS = {
 }
 
 
-def malformed(detail: str = "") -> ApiError:
-    """Return the error for a syntax error. As on DynamoDB, its message ends with a colon if there is no detail."""
-    return validation(_NOT_WELL_FORMED + detail)
-
-
-def token_position(token: Token) -> str:
-    """Return a token's position in DynamoDB's format: `line:column:length`, counted from 1."""
-    return f"{token.line}:{token.column}:{len(token)}"
-
-
-def fault_at(found: UnexpectedToken, kinds: list[str]) -> ApiError:
+def fault_at(found: UnexpectedTokenError, kinds: list[str]) -> ApiError:
     """Return the error for an unexpected token. `kinds` has the kinds of all tokens of the statement."""
-    before = _tokens_before(found)
-    accepted = found.accepts or set()
-    if unsupported := _unsupported(found.token, before, accepted, kinds):
+    before = found.symbols_before()
+    accepted = found.accepted()
+    if unsupported := _unsupported(found, before, accepted, kinds):
         return validation(unsupported)
     return malformed(
-        _expected(found.token.type, before, accepted, kinds)
+        _expected(found.kind, before, accepted, kinds)
         or _unfinished(before, accepted, kinds)
-        or _detail(found.token.type, before, accepted)
+        or _detail(found.kind, before, accepted)
     )
 
 
-def unsupported_expression(expression: Tree[Token]) -> ApiError:
+def unsupported_expression(expression: Tree) -> ApiError:
     """Return the error for an expression in place of a statement."""
     name = "Id" if expression.data == "path" and len(expression.children) == 1 else _EXPRESSIONS.get(expression.data)
     return validation(
@@ -97,18 +83,18 @@ def unsupported_expression(expression: Tree[Token]) -> ApiError:
     )
 
 
-def _unsupported(token: Token, before: list[str], accepted: set[str], kinds: list[str]) -> str:
+def _unsupported(found: UnexpectedTokenError, before: list[str], accepted: set[str], kinds: list[str]) -> str:
     """Return the message for PartiQL that DynamoDB can parse but does not run, or ""."""
-    word = token.lower()
+    word = found.text.lower()
     if not before:
-        return _ONE_TABLE if token.type in ("_SET", "_REMOVE") and len(kinds) > 1 else ""
+        return _ONE_TABLE if found.kind in ("_SET", "_REMOVE") and len(kinds) > 1 else ""
     if kinds[0] != "_SELECT" or before[-1] == "_SEMICOLON":
         return ""
     if word == "distinct" and before == ["_SELECT"]:
         return "Unsupported token in expression: DISTINCT"
     if word in _JOINS and "_WHERE" in accepted:  # directly after the table's name
         return _ONE_TABLE
-    return f"Unsupported clause: {_CLAUSES[word]}" if word in _CLAUSES and _END in accepted else ""
+    return f"Unsupported clause: {_CLAUSES[word]}" if word in _CLAUSES and END in accepted else ""
 
 
 def _expected(kind: str, before: list[str], accepted: set[str], kinds: list[str]) -> str:
@@ -122,7 +108,7 @@ def _expected(kind: str, before: list[str], accepted: set[str], kinds: list[str]
     if "EQUAL" in accepted and "COMPARATOR" not in accepted:  # only the target of SET
         return "Expected '='"
     last_two = [each for each in kinds if each in ("_BETWEEN", "_AND")][-2:]
-    if kind == _END and before[-1:] == ["_AND"] and last_two == ["_BETWEEN", "_AND"]:
+    if kind == END and before[-1:] == ["_AND"] and last_two == ["_BETWEEN", "_AND"]:
         return "Expected expression after AND"
     return ""
 
@@ -141,17 +127,10 @@ def _unfinished(before: list[str], accepted: set[str], kinds: list[str]) -> str:
     return next((f"Expected {name}" for kind, name in _BRACKETS.items() if kind in accepted), "")
 
 
-def _tokens_before(found: UnexpectedToken) -> list[str]:
-    """Return the kinds of the last two parsed symbols: rule names for reduced rules, terminals for tokens."""
-    state = found.interactive_parser.parser_state if found.interactive_parser is not None else None
-    stack = [] if state is None else state.value_stack[-2:]
-    return [value.type if isinstance(value, Token) else str(value.data) for value in stack]
-
-
 def _detail(kind: str, before: list[str], accepted: set[str]) -> str:
     """Return the message for an unexpected token that no more specific rule explains."""
     last = before[-1] if before else ""
-    if not before or ("_SET" in accepted and _END not in accepted):  # no verb, or an update without SET or REMOVE
+    if not before or ("_SET" in accepted and END not in accepted):  # no verb, or an update without SET or REMOVE
         return "Expected data manipulation"
     if last == "_DOT":
         return "Invalid path dot component"
@@ -161,9 +140,9 @@ def _detail(kind: str, before: list[str], accepted: set[str]) -> str:
         return "Expected type name"
     if "STRING" in accepted and "PARAMETER" in accepted:  # a term was expected
         return _no_term(kind, last)
-    if kind == _END and _END not in accepted:
+    if kind == END and END not in accepted:
         return "Unexpected term"
-    if _END in accepted or accepted == {"_VALUE"} or kind in _NO_KEYWORDS:
+    if END in accepted or accepted == {"_VALUE"} or kind in _NO_KEYWORDS:
         return "Unexpected token after expression"
     return "Unexpected keyword"
 
@@ -172,6 +151,6 @@ def _no_term(kind: str, last: str) -> str:
     """Describe the token found where a term was expected."""
     if kind in _OPERATORS:
         return "Unexpected operator"
-    if kind == _END or kind in _NO_KEYWORDS:
+    if kind == END or kind in _NO_KEYWORDS:
         return "Missing right-hand side expression of infix operator" if last in _INFIX else "Unexpected term"
     return "Unexpected keyword"

@@ -8,13 +8,11 @@ from collections.abc import Collection, Iterator
 from contextlib import suppress
 from typing import Final, NamedTuple, cast
 
-from lark import Token, Tree
-
-from trizone.api.partiql.build import unquoted
-from trizone.api.partiql.grammar import read
+from trizone.api.partiql.lalr import Tree
+from trizone.api.partiql.syntax import read
+from trizone.api.partiql.tokens import Token, unquoted
+from trizone.cluster.runtime.steps import at_once
 from trizone.dynamo.errors import ApiError
-
-type _Node = Tree[Token]
 
 _COMPARISONS: Final = frozenset({"compare", "among", "not_among"})
 """Rules with two operands, of which either may be the value."""
@@ -38,9 +36,9 @@ class StatementNames:
     """The attributes that a statement names. A statement that cannot be parsed has none."""
 
     def __init__(self, text: str) -> None:
-        self._nodes: list[_Node] = []
+        self._nodes: list[Tree] = []
         with suppress(ApiError, UnicodeError):
-            self._nodes = list(read(text).iter_subtrees_topdown())  # type: ignore[no-untyped-call]
+            self._nodes = list(at_once(read(text)).subtrees())
 
     @property
     def table(self) -> str:
@@ -62,13 +60,13 @@ class StatementNames:
         found = (*guards, *(each for each in others if each.name not in meant))
         return list({each.name: each for each in found}.values())
 
-    def _of_kinds(self, kinds: Collection[str]) -> Iterator[_Node]:
+    def _of_kinds(self, kinds: Collection[str]) -> Iterator[Tree]:
         return (node for node in self._nodes if node.data in kinds)
 
-    def _guards(self) -> list[_Node]:
+    def _guards(self) -> list[Tree]:
         """Return all parts of the statement's condition, if it is a write."""
         conditions = self._of_kinds({"where"}) if any(self._of_kinds(_WRITES)) else ()
-        return [node for where in conditions for node in where.iter_subtrees()]
+        return [node for where in conditions for node in where.subtrees()]
 
     def _misspelled_guards(self, known: Collection[str]) -> Iterator[Suspect]:
         by_folded = {name.casefold(): name for name in known}
@@ -105,7 +103,7 @@ class StatementNames:
             yield from (unquoted(_first_name(each)) for each in _operands(test)[:1] if each.data == "path")
 
 
-def _values_of(node: _Node, meant: Collection[str]) -> list[_Node]:
+def _values_of(node: Tree, meant: Collection[str]) -> list[Tree]:
     """Return the operands of a rule in whose place a value is expected."""
     operands = _operands(node)
     if node.data in _COMPARISONS:
@@ -121,22 +119,22 @@ def _values_of(node: _Node, meant: Collection[str]) -> list[_Node]:
     return operands if node.data in _MADE_OF_VALUES else []
 
 
-def _is_doubtful(node: _Node, meant: Collection[str]) -> bool:
+def _is_doubtful(node: Tree, meant: Collection[str]) -> bool:
     """Return whether the operand is a double-quoted name that is not known to be an attribute."""
     name = _lone_name(node)
     return name is not None and name.type == "QUOTED" and unquoted(name) not in meant
 
 
-def _operands(node: _Node) -> list[_Node]:
+def _operands(node: Tree) -> list[Tree]:
     return [child for child in node.children if isinstance(child, Tree)]
 
 
-def _lone_name(node: _Node) -> Token | None:
+def _lone_name(node: Tree) -> Token | None:
     """Return the name if the operand is nothing but a name."""
     return _first_name(node) if node.data == "path" and len(node.children) == 1 else None
 
 
-def _first_name(node: _Node) -> Token:
+def _first_name(node: Tree) -> Token:
     """Return the token with which a path, a source or a member of a map begins."""
     first = node.children[0]
     return cast(Token, first.children[0] if isinstance(first, Tree) else first)

@@ -21,6 +21,8 @@ from trizone.dynamo.values import AttributeValue
 
 READS_MAX = 50
 READS_PER_PAGE = 10
+_CHECKED_MAX = 4 * READS_MAX
+"""Further reads are not searched for other errors than their number, to bound the work."""
 
 type Bounds = Callable[[tree.Condition], Span]
 """A function that returns the range of encoded keys that a key condition selects."""
@@ -33,7 +35,7 @@ def check_reads(
     bounds: Bounds,
 ) -> None:
     """Raise ValidationException for the first limit that the reads break, in DynamoDB's order."""
-    conditions = list(map(_key_condition, reads))
+    conditions = list(map(_key_condition, reads[:_CHECKED_MAX]))
     for condition in conditions:
         check_condition_types(condition, values, table)
     if len(reads) > 1:

@@ -6,6 +6,7 @@ So `sk IN [1, 9]` reads two rows, not all between them. A *row key* is an item's
 from collections.abc import Callable, Iterable, Sequence
 
 from trizone.api.partiql.planning import equated, is_range_of
+from trizone.cluster.runtime.steps import Steps
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.table import KeySchema
@@ -25,7 +26,7 @@ class Spans:
         self._whole = bounds(key_condition)
         self._partition_key = next(tree.parts_of(key_condition, tree.And))  # the planner puts its equality first
 
-    def matching(self, condition: tree.Condition | None) -> list[Span]:
+    def matching(self, condition: tree.Condition | None) -> Steps[list[Span]]:
         """Return disjoint spans in ascending order that hold every row that meets the condition, and perhaps others."""
         match condition:
             case None:
@@ -33,13 +34,21 @@ class Spans:
             case tree.And():
                 spans = [self._whole]
                 for part in tree.parts_of(condition, tree.And):
-                    spans = _intersection(spans, self.matching(part))
+                    spans = _intersection(spans, (yield from self.matching(part)))
                 return spans
             case tree.Or():
-                return _union(map(self.matching, tree.parts_of(condition, tree.Or)))
+                return (yield from self._matching_any(tree.parts_of(condition, tree.Or)))
             case tree.In(operand, choices):
-                return _union(self.matching(tree.Compare("=", operand, choice)) for choice in choices)
+                return (yield from self._matching_any(tree.Compare("=", operand, choice) for choice in choices))
+        yield
         return _intersection([self._whole], [self._of_comparison(condition)])
+
+    def _matching_any(self, conditions: Iterable[tree.Condition]) -> Steps[list[Span]]:
+        parts = []
+        for condition in conditions:
+            spans = yield from self.matching(condition)
+            parts.append(spans)
+        return _union(parts)
 
     def _of_comparison(self, condition: tree.Condition) -> Span:
         """Return the span of a comparison on a key attribute, or the whole span for any other condition."""

@@ -3,41 +3,41 @@
 `build.py` creates them. Each keeps a `token`, whose position error messages show.
 """
 
-from dataclasses import dataclass
 from typing import Literal
 
-from lark import Token
+import msgspec
 
+from trizone.api.partiql.tokens import Token
 from trizone.dynamo.expressions import tree
 
 
-@dataclass(frozen=True, slots=True)
-class Attribute:
+class Attribute(msgspec.Struct, frozen=True):
     """A document path."""
 
     path: tree.Path
     token: Token
 
 
-@dataclass(frozen=True, slots=True)
-class Scalar:
-    """A string, number, boolean or null: its tag and content. A number's text is as written."""
+class Scalar(msgspec.Struct, frozen=True):
+    """A string, number, boolean or null: its tag and content. A number's text is as written, with its sign.
+
+    `start` is the offset of the token that spells it, without the sign, or -1 if no token does.
+    """
 
     kind: str
     content: str | bool
     token: Token
+    start: int = -1
 
 
-@dataclass(frozen=True, slots=True)
-class Placeholder:
+class Placeholder(msgspec.Struct, frozen=True):
     """A `?`, with its number from 0."""
 
     index: int
     token: Token
 
 
-@dataclass(frozen=True, slots=True)
-class Collection:
+class Collection(msgspec.Struct, frozen=True):
     """A list or a bag."""
 
     kind: Literal["list", "bag"]
@@ -45,16 +45,14 @@ class Collection:
     token: Token
 
 
-@dataclass(frozen=True, slots=True)
-class Tuple:
+class Tuple(msgspec.Struct, frozen=True):
     """What PartiQL calls a tuple, and DynamoDB a map."""
 
     members: tuple[tuple[str, Term], ...]
     token: Token
 
 
-@dataclass(frozen=True, slots=True)
-class FunctionCall:
+class FunctionCall(msgspec.Struct, frozen=True):
     """A function call with its name in lower case. The argument `*` counts as no argument."""
 
     name: str
@@ -62,8 +60,7 @@ class FunctionCall:
     token: Token
 
 
-@dataclass(frozen=True, slots=True)
-class Sum:
+class Sum(msgspec.Struct, frozen=True):
     """An arithmetic operation. Only `+` and `-` can be evaluated, so the others need no precedence.
 
     `unary` marks a sign before a term that is not a number. That term is then both `left` and `right`.
@@ -76,16 +73,14 @@ class Sum:
     unary: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class Test:
+class Test(msgspec.Struct, frozen=True):
     """A condition."""
 
     condition: tree.Condition
     token: Token
 
 
-@dataclass(frozen=True, slots=True)
-class MissingLiteral:
+class MissingLiteral(msgspec.Struct, frozen=True):
     """The word MISSING."""
 
     token: Token

@@ -5,7 +5,6 @@ refers to it by a numbered *slot*. Checks of values are added to `Slots.checks`,
 """
 
 from trizone.api.partiql.conditions import check_call, checked, wrong_count
-from trizone.api.partiql.faults import malformed, token_position
 from trizone.api.partiql.slots import Slots
 from trizone.api.partiql.terms import (
     Attribute,
@@ -17,6 +16,7 @@ from trizone.api.partiql.terms import (
     Term,
     Test,
 )
+from trizone.api.partiql.tokens import malformed, token_position
 from trizone.dynamo.errors import validation
 from trizone.dynamo.expressions import tree, types
 
@@ -47,13 +47,16 @@ class Updates:
             raise validation(
                 f"The first argument to {name} must equal the assignment value at {token_position(call.token)}"
             )
-        bag = isinstance(second, Collection) and second.kind == "bag"
-        not_a_set = f"The second argument to {name} must be a value with type SET at {token_position(first.token)}"
-        if not bag and not isinstance(second, Placeholder):
-            raise validation(not_a_set)
-        value = self._slots.value(second)
-        # A parameter's type is known only for each request. A check returns its error message, or None.
-        self._slots.checks.append(lambda values: None if types.type_of(values[value.slot]) in types.SETS else not_a_set)
+        if isinstance(second, Collection) and second.kind == "bag":
+            value = self._slots.value(second)
+        else:
+            position = self._slots.lasting_position(first.token)
+            fault = f"The second argument to {name} must be a value with type SET at {position}"
+            if not isinstance(second, Placeholder):
+                raise validation(fault)
+            value = self._slots.value(second)
+            # A parameter's type is known only for each request. A check returns its error message, or None.
+            self._slots.checks.append(lambda values: None if types.type_of(values[value.slot]) in types.SETS else fault)
         return tree.Add(path, value) if name == "SET_ADD" else tree.DeleteFrom(path, value)
 
     def _operand(self, term: Term) -> tree.Operand:

@@ -14,7 +14,7 @@ from tests.support.sources import ROOT
 pytestmark = pytest.mark.extended
 
 HEAVY = (
-    *("aiohttp", "amazon", "cryptography", "grpc", "lark", "nicegui", "obstore", "prometheus_client", "yaml"),
+    *("aiohttp", "amazon", "cryptography", "grpc", "nicegui", "obstore", "prometheus_client", "yaml"),
     *("trizone.cli", "trizone.formats.reader", "trizone.operator_tools.launcher.composition", "trizone.replicator"),
     *(
         "trizone.api.partiql",

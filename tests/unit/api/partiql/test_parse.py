@@ -5,12 +5,12 @@ from typing import Any
 import pytest
 
 from trizone.api.partiql.parse import (
-    CACHED_TEXT_SIZE_MAX,
-    LONG_STATEMENTS_MAX,
+    CACHE_BYTES,
     WORDS_MAX,
     WORDS_TOGETHER_MAX,
     check_total_tokens,
     parse,
+    parse_ahead,
 )
 from trizone.api.partiql.statements import Delete, Exists, Insert, OrderKey, Select, TableReference, Update
 from trizone.dynamo.errors import ApiError
@@ -341,15 +341,42 @@ def test_deep_statements_within_bounds_are_read() -> None:
     assert isinstance(where(" AND ".join(["a = 1"] * 150)), And)
 
 
-def test_parsed_statements_are_kept_and_few_long_ones() -> None:
-    text = "SELECT * FROM t WHERE a = 'kept'"
-    assert parse(text) is parse(text)
-    long = [
-        f"SELECT * FROM t WHERE a = '{number}{'x' * CACHED_TEXT_SIZE_MAX}'" for number in range(LONG_STATEMENTS_MAX + 1)
-    ]
-    kept = [parse(each) for each in long]
-    assert parse(long[-1]) is kept[-1]
-    assert parse(long[0]) is not kept[0]
+def test_statements_are_kept_up_to_a_total_size() -> None:
+    text = 'SELECT * FROM t WHERE "kept" = 1'
+    first = parse(text)
+    assert parse(text) is first
+    for number in range(CACHE_BYTES // 64_000):
+        parse(f'SELECT * FROM t WHERE "{number}{"x" * 8_000}" = 1')
+    assert parse(text).statement is not first.statement
+
+
+@pytest.mark.parametrize(
+    ("one", "other"),
+    [
+        ("SELECT * FROM t WHERE a = 'x' OR b BETWEEN 1 AND 2", "SELECT * FROM t WHERE a = '' OR b BETWEEN .5 AND 2e3"),
+        ("SELECT a[0] FROM t WHERE a IN [1, 2] OR b IN ('x')", "SELECT a[0] FROM t WHERE a IN [30, 4] OR b IN ('yz')"),
+        (
+            "INSERT INTO t VALUE {'a': [-1, {'b': true}], 'c': ?}",
+            "INSERT INTO t VALUE {'a': [-2, {'b': FALSE}], 'c': ?}",
+        ),
+        ("UPDATE t SET a = set_add(a, <<1, 2>>) SET b = b + 1", "UPDATE t SET a = set_add(a, <<9, 3>>) SET b = b + 7"),
+        ("UPDATE t SET a = set_add(a, ?) WHERE b = 'x'", "UPDATE t SET a = set_add(a, ?) WHERE b = 'yy'"),
+        ("DELETE FROM t WHERE (a = 1) = true /* 'it's' */", "DELETE FROM t WHERE (a = 2) = true /* 'it's' */"),
+    ],
+)
+def test_statements_that_differ_only_in_values_share_a_parse(one: str, other: str) -> None:
+    parameters = [{"SS": ["p"]}] * one.count("?")
+    assert parse(one).statement is parse(other).statement
+    assert parse(one).fill(parameters) != parse(other).fill(parameters)
+
+
+def test_a_request_that_was_parsed_ahead_in_steps_needs_no_other_parse(monkeypatch: pytest.MonkeyPatch) -> None:
+    lists = [f"UPDATE t SET ahead{number} = [{'1,' * 1_900}1]" for number in range(4)]
+    strings = [f"SELECT * FROM t WHERE ahead = '{number}{'x' * 8_100}'" for number in range(95)]
+    assert sum(1 for _ in parse_ahead([*lists, *strings, "SELECT ahead"])) > 250
+    monkeypatch.delattr("trizone.api.partiql.parse.cut")
+    assert [len(parse(text).fill(None)) for text in (*lists, *strings)] == [1] * 99
+    assert message("SELECT ahead") == message("SELECT ahead") == f"{NOT_WELL_FORMED}Expected FROM after SELECT list"
 
 
 @pytest.mark.parametrize("part", ["[", "[]", "()", "a,", "?,", "'',", "/**/", "- "])
