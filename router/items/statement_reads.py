@@ -82,7 +82,9 @@ def plan_read(
 
     async def run() -> bytes:
         page, number = await _read_pages(read, Page(body.get("Limit", 0), brief=is_brief(body)), context)
-        return _body(read, page, number, body)
+        steps = columns.rows(select, page.items)
+        rows = await context.steps.run(steps) if columns.has_columns(select) else at_once(steps)
+        return _body(read, page, rows, number, body)
 
     return Work(run)
 
@@ -251,7 +253,7 @@ def _row_within(read: _Read, start: bytes, end: bytes) -> bytes:
     return row
 
 
-def _body(read: _Read, page: Page, number: int, body: dict[str, Any]) -> bytes:
+def _body(read: _Read, page: Page, rows: bytes, number: int, body: dict[str, Any]) -> bytes:
     """Return the response. It has a NextToken if the page ends within the range `number`, or just before it."""
     last = page.last_key_attributes
     token = ""
@@ -259,7 +261,7 @@ def _body(read: _Read, page: Page, number: int, body: dict[str, Any]) -> bytes:
         request = fingerprint(read.target.table.id, body["Statement"], read.values)
         token = encode_token(number, last, request, in_key_order=read.start.in_key_order)
     return body_of(
-        b',"Items":[%b]' % columns.rows(read.select, page.items),
+        b',"Items":[%b]' % rows,
         b',"NextToken":' + orjson.dumps(token) if token else b"",
         b',"LastEvaluatedKey":' + last if last else b"",
         page.consumed(body, read.target),
@@ -327,4 +329,4 @@ def projection_of(select: Select) -> bytes:
 
 def row_of(select: Select, item: bytes) -> bytes:
     """Convert a Get's item to a result row; empty if there is no item."""
-    return columns.rows(select, [item]) if item else b""
+    return at_once(columns.rows(select, [item])) if item else b""

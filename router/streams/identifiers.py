@@ -98,9 +98,9 @@ def readable_streams(table: Table, context: RequestContext) -> list[TableStream]
 # --- sequence numbers ---
 
 
-def sequence_number(place: RecordPosition) -> str:
-    """The sequence number of the record at a place."""
-    return f"1{place.position:020d}{place.number:05d}"
+def sequence_number(place: tuple[int, int]) -> str:
+    """The sequence number of the record at a place: a `RecordPosition` or, faster, a plain tuple."""
+    return "1%020d%05d" % place  # noqa: UP031  half the time of an f-string
 
 
 def place_of(sequence: str) -> RecordPosition | None:

@@ -7,7 +7,7 @@ import orjson
 
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.table import TableStream
-from trizone.router.streams.identifiers import RecordPosition, sequence_number
+from trizone.router.streams.identifiers import sequence_number
 
 EVENT_VERSION = "1.1"
 EVENT_SOURCE = "aws:dynamodb"
@@ -27,12 +27,12 @@ def shown_record(record: storage_pb2.StreamRecord, stream: TableStream, partitio
         "ApproximateCreationDateTime": record.time_ms // 1000,
         "Keys": orjson.Fragment(record.keys),
     }
-    if record.new_image:
-        change["NewImage"] = orjson.Fragment(record.new_image)
-    if record.old_image:
-        change["OldImage"] = orjson.Fragment(record.old_image)
-    sequence = sequence_number(RecordPosition(record.position, record.number))
-    change |= {"SequenceNumber": sequence, "SizeBytes": record.size, "StreamViewType": stream.view}
+    if new_image := record.new_image:  # each access copies the bytes
+        change["NewImage"] = orjson.Fragment(new_image)
+    if old_image := record.old_image:
+        change["OldImage"] = orjson.Fragment(old_image)
+    sequence = change["SequenceNumber"] = sequence_number((record.position, record.number))
+    change["SizeBytes"], change["StreamViewType"] = record.size, stream.view
     shown: dict[str, Any] = {
         "eventID": event_id(stream, partition, sequence),
         "eventName": _EVENTS[record.event],

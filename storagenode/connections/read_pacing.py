@@ -8,7 +8,7 @@ on its next round. The rate is per read, so several scans together take a larger
 from typing import Final
 
 SLICE_SECONDS: Final = 0.0008
-"""Average interval between the slices of one read on a busy node. With 64 rows of 1 KB, that is 80 MB/s."""
+"""Average interval between the slices of one read on a busy node. With slices of 64 KB, that is 80 MB/s."""
 REST_SECONDS_MIN: Final = 0.001
 """A shorter wait is put off until more has added up, because the event loop's timers cannot resolve it."""
 

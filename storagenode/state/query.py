@@ -4,35 +4,39 @@ The caller creates a `PartitionPage`, calls `run_slice` until that returns True,
 `reply_of`. Writes may be applied between two slices. A `RowHistory` stands in for the store while an injected fault
 makes reads stale.
 
+A slice's rows are read, filtered and projected in bulk. A costly filter takes further calls of `run_slice`, which
+work on the rows that were read and do not use the store.
+
 Index entries change atomically with their items, so index reads are as consistent as table reads.
 """
 
 import sys
+from collections.abc import Iterable
 from contextlib import closing
 from dataclasses import dataclass, field
 from itertools import islice
 
 import orjson
 
+from trizone.cluster.runtime.steps import Steps
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.capacity import READ_UNIT_SIZE, read_units
 from trizone.dynamo.expressions import tree
-from trizone.dynamo.expressions.condition import holds
 from trizone.dynamo.expressions.lazy_item import view_of
-from trizone.dynamo.expressions.prefilter import prefilter
 from trizone.dynamo.expressions.projection import projector_of
 from trizone.dynamo.indexes import charged_size
 from trizone.dynamo.keys import next_key, row_key
 from trizone.dynamo.table import Table
-from trizone.dynamo.values import AttributeValue, dump, load
+from trizone.dynamo.values import dump, load
+from trizone.storagenode.state.filters import ItemFilter
 from trizone.storagenode.state.stale_reads import RowHistory
 from trizone.storagenode.storage import layout
 from trizone.storagenode.storage.paging.lookups import RowRange
 from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.storage.store import StoreRows
 
-SLICE_ROWS = 64
+SLICE_ROWS = 128
 SLICE_BYTES = 64 * 1024
 """Row and byte limits of a slice: about 0.3 ms without a filter. Counting instead of timing keeps runs repeatable."""
 STORED_SLICE_BYTES = 4 * SLICE_BYTES
@@ -65,130 +69,145 @@ class PartitionPage:
     index: int = 0
     counts_vectors: bool = False
     charged_size: int = 0
+    is_read: bool = False
+    """No further slice belongs to the page."""
+    selection: _Selection | None = field(default=None, compare=False)
 
     @property
     def rows(self) -> bytes:
         """The items as JSON, separated by commas."""
         return b",".join(self.items)
 
+    @property
+    def held_bytes(self) -> int:
+        """The JSON that the page keeps in memory."""
+        return sum(map(len, self.items)) + len(self.last_body) + (self.selection.held_bytes if self.selection else 0)
 
-class _RowEvaluator:
-    """Applies a request's fetch, filter and projection to each row, and adds the results to the page."""
 
-    def __init__(
-        self, store: StoreRows | RowHistory, request: storage_pb2.Query, page: PartitionPage, schema: Table
-    ) -> None:
-        self._store = store
-        self._page = page
-        self._schema = schema
-        self._fetch = request.fetch
-        self._count_only = request.count_only
-        self._condition = tree.decode_condition(request.filter) if request.filter else None
-        self._project = projector_of(request.projection) if request.projection else None
-        self._decodes = self._condition is not None or self._project is not None or page.counts_vectors
-        self._values: list[AttributeValue] = orjson.loads(request.values) if request.values else []
-        self._may_pass = None
-        if self._condition is not None and not page.counts_vectors:
-            self._may_pass = prefilter(self._condition, self._values)
+class _Selection:
+    """Applies a request's filter and projection to one slice after another. `steps` is the unfinished work on one."""
 
-    def add(self, body: bytes, size: int) -> int:
-        """Add the row to the page if it passes the filter. It is decoded only for a filter, a projection or vectors.
+    def __init__(self, request: storage_pb2.Query) -> None:
+        self._filter = None
+        if request.filter:
+            self._filter = ItemFilter(tree.decode_condition(request.filter), orjson.loads(request.values or b"[]"))
+        self._project = projector_of(request.projection) if request.projection and not request.count_only else None
+        self.steps: Steps[list[bytes]] | None = None
+        self.held_bytes = 0
 
-        Returns the size of the item that was fetched for it, or 0. Raises CorruptItem.
-        """
-        page, fetched = self._page, 0
-        if self._fetch:
-            size, body = self._fetch_item(body)
-            fetched = self._charge_fetch(body, size)
-        if self._decodes:
-            if self._may_pass is not None and not self._may_pass(body, size):
-                return fetched
-            item = view_of(body, size)
-            if page.counts_vectors:
-                page.charged_size += charged_size(self._schema, item, size)
-            if self._condition is not None and not holds(self._condition, item, self._values):
-                return fetched
-            if self._project is not None:
-                body = self._project(item)
-        page.count += 1
-        if not self._count_only:
-            page.items.append(body)
-        return fetched
+    def begin(self, bodies: list[bytes], size: int) -> None:
+        """Take a slice's items, and the sum of their sizes."""
+        self.steps, self.held_bytes = self._selected(bodies, size), sum(map(len, bodies))
 
-    def _fetch_item(self, entry: bytes) -> tuple[int, bytes]:
-        """Return the size and JSON of an index entry's whole item."""
-        key = row_key(self._schema.keys, self._schema.attribute_types, load(entry))
-        stored = self._store.get(key)
-        if stored is None:
-            raise codec.CorruptItem("an entry of a local index stands for no item")
-        return codec.opened(key, stored)
+    def step(self) -> list[bytes] | None:
+        """Do one step of the work, and return the slice's results if that was the last."""
+        assert self.steps is not None
+        try:
+            next(self.steps)
+        except StopIteration as end:
+            self.steps, self.held_bytes = None, 0
+            selected: list[bytes] = end.value
+            return selected
+        return None
 
-    def _charge_fetch(self, body: bytes, size: int) -> int:
-        """Charge the page for a fetched item, and return its size rounded up to 4 KB."""
-        if self._schema.vector_indexes:
-            size = charged_size(self._schema, view_of(body, size), size)
-        units = int(read_units(size, consistent=True))
-        self._page.fetched_units += units
-        self._page.fetched_size += units * READ_UNIT_SIZE
-        return units * READ_UNIT_SIZE
+    def _selected(self, bodies: list[bytes], size: int) -> Steps[list[bytes]]:
+        if self._filter is not None:
+            bodies = yield from self._filter.passing(bodies, size)
+        return bodies if self._project is None else self._project(bodies)
 
 
 def run_slice(store: StoreRows | RowHistory, request: storage_pb2.Query, page: PartitionPage, schema: Table) -> bool:
-    """Evaluate the next rows of `request` into `page`, and return whether the page is finished. Raises CorruptItem.
+    """Evaluate the next rows of `request` into `page`, and return whether the page is finished. Raises CorruptItem."""
+    if page.selection is None and (request.filter or request.projection):
+        page.selection = _Selection(request)
+    selection = page.selection
+    bodies: list[bytes] | None
+    if selection is None:
+        bodies, _ = _read_slice(store, request, page, schema)
+    else:
+        if selection.steps is None:
+            selection.begin(*_read_slice(store, request, page, schema))
+        if (bodies := selection.step()) is None:
+            return False
+    page.count += len(bodies)
+    if not request.count_only:
+        page.items += bodies
+    return page.is_read
 
-    Rows are scanned one by one, and `codec.opened` verifies each one's checksum, which covers its key. A
-    store has a faster bulk read for unmodified rows, `read_page`, which stops by the same rule as the loop: after
-    `rows_max` rows, or with the row that reaches the slice's byte limit.
+
+def _read_slice(
+    store: StoreRows | RowHistory, request: storage_pb2.Query, page: PartitionPage, schema: Table
+) -> tuple[list[bytes], int]:
+    """Read the next rows, and charge the page for them. Return their items' JSON and the sum of their sizes.
+
+    A slice ends after `rows_max` rows, or with the row that reaches its byte limit.
     """
     start, end = _remaining_range(request, page)
-    page.index = request.index
-    prefix = layout.index_key(request.index, b"") if request.index else b""  # as an entry's checksum has it
-    # Without any of these options, rows go into the page as they are stored.
-    is_verbatim = not (
-        request.filter or request.projection or request.fetch or request.count_only or page.counts_vectors
-    )
-    evaluator = None if is_verbatim else _RowEvaluator(store, request, page, schema)
-    opened, items = codec.opened, page.items
+    index = page.index = request.index
     used = page.size + page.fetched_size  # the bytes that count towards the page's limit
     page_used_max = request.max_bytes or sys.maxsize  # the row that exceeds it is the last of the page
-    slice_used_max = min(used + SLICE_BYTES, page_used_max + 1)  # the slice stops when `used` reaches it
+    room = min(SLICE_BYTES, page_used_max + 1 - used)
     rows_max = min(request.limit - page.scanned_count, SLICE_ROWS) if request.limit else SLICE_ROWS
-    rows, slice_size, finished = 0, 0, True
-    last_key, last_body = page.last_key, page.last_body
-    if is_verbatim and not isinstance(store, RowHistory):
-        low, high = layout.row_range(start, end, request.index)
-        key, bodies, slice_size = store.read_page(low, high, rows_max, slice_used_max - used, reverse=request.reverse)
-        if rows := len(bodies):
-            last_key, last_body = key[len(layout.row_prefix(request.index)) :], bodies[-1]
-            items += bodies
-            used += slice_size
+    if request.fetch:
+        with closing(store.scan(start, end, reverse=request.reverse, index=index)) as entries:
+            bodies, size = _fetch_items(store, islice(entries, rows_max), room, page, schema)
     else:
-        with closing(store.scan(start, end, reverse=request.reverse, index=request.index)) as found:
-            for key, stored in found:
-                size, body = opened(prefix + key, stored)
-                last_key, last_body = key, body
-                rows += 1
-                slice_size += size
-                used += size
-                if evaluator is None:
-                    items.append(body)
-                else:
-                    used += evaluator.add(body, size)
-                if rows == rows_max or used >= slice_used_max:
-                    break
-    if rows and (rows == rows_max or used >= slice_used_max):
+        low, high = layout.row_range(start, end, index)
+        key, bodies, size = store.read_page(low, high, rows_max, room, reverse=request.reverse)
+        if bodies:
+            page.last_key, page.last_body = key[len(layout.row_prefix(index)) :], bodies[-1]
+            page.size += size
+        if page.counts_vectors:
+            page.charged_size += size + _vectors_surcharge(bodies, schema)
+    page.scanned_count += len(bodies)
+    now_used = page.size + page.fetched_size
+    if len(bodies) == rows_max or now_used - used >= room:
         # The slice stopped before the range's end. That ends the page only if one of the page's own limits is reached.
-        finished = page.more = used > page_used_max or page.scanned_count + rows == request.limit
-    if is_verbatim:  # otherwise the evaluator has counted
-        page.count += rows
-    page.scanned_count += rows
-    page.size += slice_size
-    page.last_key, page.last_body = last_key, last_body
-    return finished
+        page.is_read = page.more = now_used > page_used_max or page.scanned_count == request.limit
+    else:
+        page.is_read = True
+    return bodies, size
+
+
+def _fetch_items(
+    store: StoreRows | RowHistory, entries: Iterable[tuple[bytes, bytes]], room: int, page: PartitionPage, schema: Table
+) -> tuple[list[bytes], int]:
+    """Return the JSON and total size of the whole items of index entries, until they have used up the room.
+
+    The page is charged for each entry, and for its item rounded up to 4 KB.
+    """
+    prefix = layout.index_key(page.index, b"")  # as an entry's checksum has it
+    bodies, total = [], 0
+    for entry_key, stored_entry in entries:
+        entry_size, entry = codec.opened(prefix + entry_key, stored_entry)
+        key = row_key(schema.keys, schema.attribute_types, view_of(entry, entry_size))
+        if (stored := store.get(key)) is None:
+            raise codec.CorruptItem("an entry of a local index stands for no item")
+        size, body = codec.opened(key, stored)
+        bodies.append(body)
+        total += size
+        if schema.vector_indexes:
+            size += _vectors_surcharge([body], schema)
+        units = int(read_units(size, consistent=True))
+        page.last_key, page.last_body = entry_key, entry
+        page.size += entry_size
+        page.fetched_units += units
+        page.fetched_size += units * READ_UNIT_SIZE
+        room -= entry_size + units * READ_UNIT_SIZE
+        if room <= 0:
+            break
+    return bodies, total
+
+
+def _vectors_surcharge(bodies: list[bytes], schema: Table) -> int:
+    """Return the bytes that the items' indexed vectors count beyond their size. It may be negative."""
+    return sum([charged_size(schema, view_of(body), 0) for body in bodies])
 
 
 def expect_slice(request: storage_pb2.Query, page: PartitionPage, schema: Table, probe: RowProbe) -> None:
     """Tell the probe which rows the next slice will read."""
+    if page.selection is not None and page.selection.steps is not None:
+        return
     start, end = _remaining_range(request, page)
     rows_left = request.limit - page.scanned_count if request.limit else sys.maxsize
     rows = min(rows_left, SLICE_ROWS)

@@ -8,11 +8,14 @@ import heapq
 from collections import deque
 from collections.abc import Callable, Generator
 from contextlib import closing
+from itertools import islice
 from operator import itemgetter
 from typing import Final
 
+from trizone.dynamo import codec
 from trizone.dynamo.table import Table
 from trizone.storagenode.storage import layout
+from trizone.storagenode.storage.encrypted_rows import ItemPage
 from trizone.storagenode.storage.store import StoreRows, WriteBatch
 
 HISTORY_BYTES_MAX: Final = 32 << 20
@@ -65,6 +68,14 @@ class RowHistory:
         with closing(self._store.scan(start, end, reverse=reverse, index=index)) as rows:
             unchanged = (row for row in rows if row[0] not in old)
             yield from heapq.merge(unchanged, restored, key=itemgetter(0), reverse=reverse)
+
+    def read_page(self, low: bytes, high: bytes, rows_max: int, size_max: int, *, reverse: bool) -> ItemPage:
+        """Return what a store's `read_page` would have before the hidden writes. Raises CorruptItem."""
+        index = layout.index_number(low) or 0
+        prefix = layout.row_prefix(index)
+        end = high.removeprefix(prefix) if high.startswith(prefix) else b""
+        with closing(self.scan(low.removeprefix(prefix), end, reverse=reverse, index=index)) as rows:
+            return codec.open_page(((prefix + key, row) for key, row in islice(rows, rows_max)), size_max)
 
 
 class StaleReads:

@@ -88,6 +88,7 @@ FORGOTTEN_ROWS_MAX: Final = 64
 
 _POSITION: Final = struct.Struct(">Q")
 _NUMBER: Final = struct.Struct(">H")
+_PLACE: Final = struct.Struct(">QH")  # both in a row
 _EXPIRY: Final = struct.Struct(">QQ")
 _APPLIED: Final = struct.Struct("<QQQQQ")
 _SUM: Final = struct.Struct("<BQ16s")
@@ -191,7 +192,7 @@ def change_key(position: int, number: int = 0) -> bytes:
 
 def change_place(key: bytes) -> tuple[int, int]:
     """Position and number in the key of a change row."""
-    return _POSITION.unpack_from(key, len(CHANGE))[0], _NUMBER.unpack_from(key, len(CHANGE) + _POSITION.size)[0]
+    return _PLACE.unpack_from(key, len(CHANGE))
 
 
 def changes_to_forget(batch: WriteBatch) -> int:

@@ -27,7 +27,12 @@ _LENGTHS = Struct("<HI")
 _INDEX = Struct("<Q")
 _CLOCK = Struct("<Q")
 _KEY = Struct("<H")
-_BODY = _CRC.size + _KIND.size
+_HEAD = Struct("<IBB")  # _CRC and _KIND
+_CLOCK_AND_LENGTHS = Struct("<QHI")
+_CRC_BYTES = _CRC.size
+_BODY = _HEAD.size
+_KEY_AT = _BODY + _LENGTHS.size
+_TAKEN_KEY_AT = _BODY + _CLOCK_AND_LENGTHS.size
 
 
 class Change(NamedTuple):
@@ -77,24 +82,21 @@ def encode_touch(index_table: int, keys: Sequence[bytes]) -> bytes:
 def decode_change(row: bytes) -> ChangeRow:
     """Decode a change or a touch. Raises `CorruptItem` for a damaged row or an unknown version."""
     try:
-        (checksum,) = _CRC.unpack_from(row)
-        version, kind = _KIND.unpack_from(row, _CRC.size)
+        checksum, version, kind = _HEAD.unpack_from(row)
     except error as cut:
         raise CorruptItem(f"a change row of {len(row)} bytes") from cut
-    if checksum != crc32(memoryview(row)[_CRC.size :]):
+    if checksum != crc32(row[_CRC_BYTES:]):
         raise CorruptItem(f"checksum mismatch in a change row of {len(row)} bytes")
     if version != VERSION or kind not in (CHANGE, TOUCH, TAKEN):
         raise CorruptItem(f"a change row of version {version} and kind {kind} is unknown")
-    return _decode_touch(row) if kind == TOUCH else _decode_change(row, kind)
-
-
-def _decode_change(row: bytes, kind: int) -> Change:
-    at, taken = _BODY, 0
+    if kind == TOUCH:
+        return _decode_touch(row)
     if kind == TAKEN:
-        (taken,) = _CLOCK.unpack_from(row, at)
-        at += _CLOCK.size
-    key_length, before_length = _LENGTHS.unpack_from(row, at)
-    key_at = at + _LENGTHS.size
+        taken, key_length, before_length = _CLOCK_AND_LENGTHS.unpack_from(row, _BODY)
+        key_at = _TAKEN_KEY_AT
+    else:
+        key_length, before_length = _LENGTHS.unpack_from(row, _BODY)
+        taken, key_at = 0, _KEY_AT
     before_at = key_at + key_length
     after_at = before_at + before_length
     return Change(row[key_at:before_at], row[before_at:after_at], row[after_at:], taken)

@@ -96,6 +96,9 @@ def compare(left: str, right: str) -> int:
     """-1, 0 or 1 as left is less than, equal to or greater than right, at full precision."""
     if left == right:
         return 0
+    # Rounding keeps the order, so floats, which are much cheaper, decide unless they are equal.
+    if difference := float(left) - float(right):
+        return -1 if difference < 0 else 1
     return -1 if Decimal(left) < Decimal(right) else 1
 
 

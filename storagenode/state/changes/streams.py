@@ -12,19 +12,20 @@ means still open. Records up to `trimmed` have expired.
 - Otherwise: up to `limit` records, or with a limit of 0 only the shard's bounds.
 """
 
+from collections.abc import Iterator
 from contextlib import closing
 from itertools import islice
 from typing import Final
 
+import orjson
+
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
-from trizone.dynamo.change import Change, Touch, decode_change
+from trizone.dynamo.change import Change, ChangeRow, Touch, decode_change
 from trizone.dynamo.codec import stamp_milliseconds
-from trizone.dynamo.expressions.lazy_item import view_of
+from trizone.dynamo.expressions.stored_values import AttributePicker, dump_encoded, json_list
 from trizone.dynamo.item import item_size
-from trizone.dynamo.keys import key_of
 from trizone.dynamo.table import Table, TableStream
-from trizone.dynamo.values import dump
 from trizone.storagenode.state.changes.stream_expiry import last_expired
 from trizone.storagenode.state.changes.stream_ranges import StreamRange, StreamRanges
 from trizone.storagenode.state.changes.stream_shards import find_shard, newest_shard, shards_from
@@ -34,8 +35,9 @@ from trizone.storagenode.storage.paging.lookups import RowRange
 from trizone.storagenode.storage.paging.probe import RowProbe
 from trizone.storagenode.storage.store import StoreRows
 
-SLICE_ROWS: Final = 64
-"""Change rows read in one go: a few milliseconds."""
+SLICE_ROWS: Final = 128
+SLICE_BYTES: Final = 512 << 10
+"""Limits on the change rows read in one go: about a millisecond."""
 SLICE_SHARDS: Final = 2
 """Shards whose last record is searched in one go."""
 UNCHANGED_ENTRIES_MAX: Final = 256
@@ -44,7 +46,12 @@ UNCHANGED_ENTRIES_MAX: Final = 256
 _OLD: Final = ("OLD_IMAGE", "NEW_AND_OLD_IMAGES")
 _NEW: Final = ("NEW_IMAGE", "NEW_AND_OLD_IMAGES")
 
-Record = storage_pb2.StreamRecord
+_INSERT: Final = storage_pb2.StreamRecord.INSERT
+_MODIFY: Final = storage_pb2.StreamRecord.MODIFY
+_REMOVE: Final = storage_pb2.StreamRecord.REMOVE
+
+type _Recorded = tuple[bytes, Change, bytes, bytes]
+"""A row's key, its change, and the JSON of the old and the new item."""
 
 
 def begin(
@@ -103,23 +110,71 @@ def read_slice(
     high = shard.end or store.applied().position + 1
     if (start := layout.change_key(reply.next_position, reply.next_number)) >= layout.change_key(high):
         return True
-    size = sum(_size(record) for record in reply.records)
     with closing(store.rows(start, layout.change_key(high))) as rows:
-        for key, row in islice(rows, SLICE_ROWS):
-            position, number = layout.change_place(key)
-            change = decode_change(row)
-            if isinstance(change, Change) and (record := _record(position, number, change, table, stream)) is not None:
-                size += _size(record)
-                if reply.records and size > request.max_bytes:
-                    return True
-                reply.records.append(record)
-            reply.next_position, reply.next_number = position, number + 1
-            if len(reply.records) >= request.limit or size >= request.max_bytes:
-                return True
-        if next(rows, None) is not None:
+        changes, last_key = _take_changes(rows, request.limit - len(reply.records))
+        is_last = next(rows, None) is None
+    if not _add_records(changes, table, stream, request.max_bytes, reply):
+        return True
+    is_full = len(reply.records) >= request.limit
+    if is_last and not is_full:
+        reply.next_position, reply.next_number = high, 0
+    else:
+        position, number = layout.change_place(last_key)
+        reply.next_position, reply.next_number = position, number + 1
+    return is_last or is_full
+
+
+def _take_changes(rows: Iterator[tuple[bytes, bytes]], count_max: int) -> tuple[list[_Recorded], bytes]:
+    """Read a slice of rows. Return up to `count_max` changes that have a record, and the key of the last row read."""
+    changes: list[_Recorded] = []
+    key, room = b"", SLICE_BYTES
+    for key, row in islice(rows, SLICE_ROWS):
+        change = decode_change(row)
+        if images := _images(change):
+            changes.append((key, change, *images))  # type: ignore[arg-type]
+        room -= len(row)
+        if room <= 0 or len(changes) == count_max:
+            break
+    return changes, key
+
+
+def _add_records(
+    changes: list[_Recorded], table: Table, stream: TableStream, max_bytes: int, reply: storage_pb2.StreamReply
+) -> bool:
+    """Add the changes' records to the reply. Returns False if `max_bytes` ends it, and then sets where to go on."""
+    all_keys = _keys_of([new or old for _, _, old, new in changes], table)
+    shows_old, shows_new = stream.view in _OLD, stream.view in _NEW
+    add, total = reply.records.add, reply.records_bytes
+    for (key, change, old, new), (keys, keys_size) in zip(changes, all_keys, strict=True):
+        position, number = layout.change_place(key)
+        old_image, new_image = old if shows_old else b"", new if shows_new else b""
+        total += len(keys) + len(old_image) + len(new_image)
+        if total > max_bytes and reply.records:
+            reply.next_position, reply.next_number = position, number
             return False
-    reply.next_position, reply.next_number = high, 0
+        flags, new_size, stamp = codec.summary_of(change.after)
+        add(
+            position=position,
+            number=number,
+            event=_REMOVE if not new else _MODIFY if old else _INSERT,
+            keys=keys,
+            old_image=old_image,
+            new_image=new_image,
+            time_ms=stamp_milliseconds(change.taken or stamp),
+            by_service=bool(flags & codec.WRITTEN_BY_SERVICE),
+            size=keys_size + (new_size if new_image else 0) + (codec.size_of(change.before) if old_image else 0),
+        )
+        if total >= max_bytes:
+            reply.next_position, reply.next_number = position, number + 1
+            return False
+    reply.records_bytes = total
     return True
+
+
+def _keys_of(bodies: list[bytes], table: Table) -> Iterator[tuple[bytes, int]]:
+    """Return the JSON and the size of each item's key attributes."""
+    keys = list(map(dump_encoded, AttributePicker(table.keys.attributes).pick(bodies)))
+    return zip(keys, map(item_size, orjson.loads(json_list(keys))), strict=True)
 
 
 def expect_slice(request: storage_pb2.ReadStream, reply: storage_pb2.StreamReply, probe: RowProbe) -> None:
@@ -165,7 +220,7 @@ def search_last_record(store: StoreRows, low: int, high: int, entries: int) -> t
         if (position := _last_position_with_rows(store, low, high)) is None:
             return None, low
         with closing(store.rows(layout.change_key(position), layout.change_key(position + 1))) as rows:
-            if keys := [key for key, row in rows if _has_record(decode_change(row))]:
+            if keys := [key for key, row in rows if _images(decode_change(row))]:
                 return layout.change_place(keys[-1]), low
         high = position
     return None, high
@@ -189,11 +244,12 @@ def _last_position_with_rows(store: StoreRows, low: int, high: int) -> int | Non
     return found
 
 
-def _has_record(change: object) -> bool:
-    """Whether a row is a change of an item. Equal items have equal bytes, since they are canonical."""
+def _images(change: ChangeRow) -> tuple[bytes, bytes] | None:
+    """Return the old and the new JSON, or None if the row has no record. Equal items have equal canonical bytes."""
     if not isinstance(change, Change):
-        return False
-    return (codec.body_of(change.before) if change.before else b"") != codec.body_of(change.after)
+        return None
+    old, new = change.before[codec.HEADER_SIZE :], change.after[codec.HEADER_SIZE :]
+    return None if old == new else (old, new)
 
 
 def trimmed_before(store: StoreRows, known: StreamRange, time_ms: int, now_ms: int, *, keep: bool = False) -> int:
@@ -227,28 +283,3 @@ def _first_change(store: StoreRows, low: int, high: int) -> tuple[int, int] | No
             if not isinstance(change, Touch):
                 return layout.change_place(key)[0], stamp_milliseconds(change.clock)
     return None
-
-
-def _record(position: int, number: int, change: Change, table: Table, stream: TableStream) -> Record | None:
-    header = codec.header_of(change.after)
-    old = codec.body_of(change.before) if change.before else b""
-    new = codec.body_of(change.after)
-    if old == new:  # canonical: equal items have equal bytes
-        return None
-    keys = key_of(table, view_of(new or old, header.size))
-    shows_old, shows_new = bool(old) and stream.view in _OLD, bool(new) and stream.view in _NEW
-    return Record(
-        position=position,
-        number=number,
-        event=Record.REMOVE if not new else Record.MODIFY if old else Record.INSERT,
-        keys=dump(keys),
-        old_image=old if shows_old else b"",
-        new_image=new if shows_new else b"",
-        time_ms=stamp_milliseconds(change.clock),
-        by_service=bool(header.flags & codec.WRITTEN_BY_SERVICE),
-        size=item_size(keys) + shows_new * header.size + (codec.size_of(change.before) if shows_old else 0),
-    )
-
-
-def _size(record: Record) -> int:
-    return len(record.keys) + len(record.old_image) + len(record.new_image)

@@ -11,6 +11,7 @@ from pathlib import Path
 import orjson
 import pytest
 
+from tests.support.samples.random_items import NAMES, random_condition, random_members, random_path, random_value
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.expressions import lazy_item, tree
@@ -18,12 +19,11 @@ from trizone.dynamo.expressions.condition import holds
 from trizone.dynamo.expressions.lazy_item import LazyItem, view_of
 from trizone.dynamo.expressions.operands import value_at
 from trizone.dynamo.expressions.prefilter import prefilter
-from trizone.dynamo.expressions.projection import project, projector
+from trizone.dynamo.expressions.projection import paths_of, project, projector
 from trizone.dynamo.item import ITEM_SIZE_MAX, item_size
 from trizone.dynamo.values import dump, load
 from trizone.storagenode.state.writes.evaluation import Changed, OldItem, Refused, decide_update
 
-NAMES = ["a", "ab", "M", "S", "größe", "名", "\uffff", "😀", 'q"', "b\\", "\n", "\0", "\x7f", '"a":{"N":"1"}', "é" * 40]
 SEEDS = range(3)
 CASES = 500
 
@@ -31,40 +31,6 @@ CASES = 500
 @pytest.fixture(autouse=True)
 def _small_items_are_lazy(monkeypatch):
     monkeypatch.setattr(lazy_item, "EAGER_SYNTAX_BYTES_MAX", 0)
-
-
-def random_value(dice, depth=0):
-    kind = dice.random() if depth < 3 else 1
-    if kind < 0.3:
-        return {"M": random_members(dice, depth + 1)}
-    if kind < 0.45:
-        return {"L": [random_value(dice, depth + 1) for _ in range(dice.randrange(3))]}
-    texts = [{"S": dice.choice(NAMES) * dice.choice([0, 1, 90])}, {"SS": sorted(dice.sample(NAMES, 2))}]
-    return dice.choice([*texts, {"N": "1"}, {"N": "-2.5"}, {"B": "AA=="}, {"BOOL": False}, {"NULL": True}])
-
-
-def random_members(dice, depth=0):
-    return {name: random_value(dice, depth) for name in dice.sample(NAMES, dice.randrange(4 if depth else 12))}
-
-
-def random_path(dice, item, name=None):
-    """Most paths lead to a value of the item."""
-    steps = [name or dice.choice(NAMES)]
-    while dice.random() < 0.7 and (value := value_at(item, steps)) and (inner := value.get("M") or value.get("L")):
-        steps.append(dice.choice(list(inner)) if "M" in value else dice.randrange(len(inner)))
-    return tree.Path((*steps, dice.choice([0, "a"])) if dice.random() < 0.1 else tuple(steps))
-
-
-def random_condition(dice, item, values):
-    if dice.random() < 0.3:
-        left, right = (random_condition(dice, item, values) for _ in range(2))
-        return dice.choice([tree.And(left, right), tree.Or(left, right), tree.Not(left)])
-    path, value = random_path(dice, item), tree.Value(len(values))
-    values.append((dice.random() < 0.7 and value_at(item, path.steps)) or random_value(dice))
-    comparisons = [tree.Compare(operator, path, value) for operator in ("=", "=", "<>", "<=")]
-    others = [tree.Compare("=", tree.Size(path), value), tree.Compare("=", path, random_path(dice, item))]
-    others += [tree.Between(path, value, value), tree.BeginsWith(path, value)]
-    return dice.choice([*comparisons, *others, tree.AttributeNotExists(path), tree.Contains(path, value)])
 
 
 def random_action(dice, item, name, values):
@@ -80,7 +46,7 @@ def stored(item):
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_filters_and_projections(seed):
+def test_conditions_and_projections(seed):
     dice, seen = random.Random(seed), Counter()
     for _ in range(CASES):
         item, values = random_members(dice), []
@@ -92,10 +58,10 @@ def test_filters_and_projections(seed):
         assert type(view) is LazyItem
         passes = holds(condition, item, values)
         assert holds(condition, view, values) == passes
-        assert projector(tree.decode_projection(tree.encode(paths)))(view) == dump(project(paths, item))
+        assert project(paths, view) == project(paths, item)
         assert dict(view) == item
         may_pass = prefilter(condition, values)
-        seen[passes, may_pass is None or may_pass(body, item_size(item))] += 1
+        seen[passes, may_pass is None or may_pass([body], item_size(item)) == [body]] += 1
     assert set(seen) == {(True, True), (False, True), (False, False)}
 
 
@@ -143,20 +109,20 @@ def test_the_size_limit_counts_undecoded_attributes(text, outcome):
 )
 def test_a_namesake_hides_no_attribute_from_a_prefilter(item, may_pass):
     above_five = prefilter(tree.Compare(">", tree.Path(("n",)), tree.Value(0)), [{"N": "5"}])
-    assert above_five(dump(item), item_size(item)) is may_pass
+    assert bool(above_five([dump(item)], item_size(item))) is may_pass
 
 
 def test_names_keep_their_canonical_spelling_and_order():
     codes = [*range(0x2100), *range(0xFF00, 0x10100), sys.maxunicode]
     item = {chr(code): {"NULL": True} for code in reversed(codes)}
-    assert view_of(dump(item)).dump_only(item) == dump(item)
+    assert projector(paths_of(list(item)))([dump(item)]) == [dump(item)]
 
 
 def test_unnamed_values_are_not_decoded():
     """The number is valid JSON, but too large to decode."""
-    view = view_of(b'{"a":{"M":{"b":{"N":"1"},"c":1e999}},"d":1e999}')
-    assert value_at(view, ("a", "b")) == {"N": "1"}
-    assert projector((tree.Path(("a", "b")),))(view) == b'{"a":{"M":{"b":{"N":"1"}}}}'
+    body = b'{"a":{"M":{"b":{"N":"1"},"c":1e999}},"d":1e999}'
+    assert value_at(view_of(body), ("a", "b")) == {"N": "1"}
+    assert projector((tree.Path(("a", "b")),))([body]) == [b'{"a":{"M":{"b":{"N":"1"}}}}']
 
 
 def items_in(files):

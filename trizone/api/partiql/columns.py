@@ -3,14 +3,20 @@
 Each selected path is a column, named by its last step: `SELECT a.b` returns rows with a top-level attribute `b`.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
-import orjson
+import msgspec
 
 from trizone.api.partiql.statements import Select
+from trizone.cluster.runtime.steps import Steps
 from trizone.dynamo.expressions import tree
-from trizone.dynamo.expressions.operands import value_at
-from trizone.dynamo.values import Item, dump
+from trizone.dynamo.expressions.stored_values import MISSING, AttributePicker, EncodedColumns, dump_encoded, json_list
+
+STEP_CELLS = 2_048
+STEP_BYTES = 256 << 10
+"""A step ends with the item that brings it to so many cells or so much JSON. Either takes about a millisecond."""
+
+_items_of = msgspec.json.Decoder(list[msgspec.Raw]).decode
 
 
 def has_columns(select: Select) -> bool:
@@ -29,15 +35,34 @@ def node_projection(select: Select) -> tree.Projection | None:
     return tuple([tree.Path((name,)) for name in names])
 
 
-def rows(select: Select, items: Sequence[bytes]) -> bytes:
+def rows(select: Select, items: Sequence[bytes]) -> Steps[bytes]:
     """Return the result rows as comma-separated JSON. Each element of `items` holds items in the same format."""
-    together = b",".join(items)
-    if not together or not has_columns(select):
-        return together
-    return b",".join([dump(_row(select, item)) for item in orjson.loads(b"[%b]" % together)])
+    if not has_columns(select):
+        return b",".join(items)
+    paths = select.projection or ()
+    picker = AttributePicker(tree.attributes_of(paths))
+    converted = []
+    for chunk in items:
+        for some in _groups(_items_of(json_list([chunk])), max(1, STEP_CELLS // len(paths))):
+            yield
+            encoded = EncodedColumns(picker.pick(some))
+            cells = zip(*[encoded.at(path.steps) for path in paths], strict=True)
+            converted.append(dump_encoded([_row(select.names, each) for each in cells])[1:-1])
+    return b",".join(converted)
 
 
-def _row(select: Select, item: Item) -> Item:
-    columns = zip(select.names, select.projection or (), strict=True)
-    found = [(name, value_at(item, path.steps)) for name, path in columns]
-    return {name: value for name, value in found if value is not None}
+def _groups(items: list[msgspec.Raw], count_max: int) -> Iterator[list[msgspec.Raw]]:
+    """Yield the items of each step."""
+    group, size = [], 0
+    for item in items:
+        group.append(item)
+        size += len(item)
+        if len(group) == count_max or size >= STEP_BYTES:
+            yield group
+            group, size = [], 0
+    if group:
+        yield group
+
+
+def _row(names: Sequence[str], cells: Sequence[msgspec.Raw]) -> dict[str, msgspec.Raw]:
+    return {name: cell for name, cell in zip(names, cells, strict=True) if cell is not MISSING}

@@ -1,20 +1,21 @@
 """Evaluates a condition or filter on an item.
 
-In the tree, a `Value` holds a *slot*, an index into the request's `values`. `value_of` and `value_at` return None for a
-missing attribute. Values are canonical, so equal ones are equal dicts.
+In the tree, a `Value` holds a *slot*, an index into the request's `values`. A *predicate* is a condition without AND,
+OR and NOT: a function of its operands' values, which are None where an attribute is missing. Values are canonical, so
+equal ones are equal dicts.
 """
 
 from collections.abc import Callable, Sequence
-from operator import ge, gt, le, lt
 from typing import Any
 
 from trizone.dynamo.expressions import tree
-from trizone.dynamo.expressions.operands import begins_with, contains, value_at, value_of
-from trizone.dynamo.values import AttributeValue, ItemView, compare, equal
+from trizone.dynamo.expressions.operands import begins_with, contains, value_of
+from trizone.dynamo.values import AttributeValue, ItemView, compare
 
-type _Values = Sequence[AttributeValue]
+type Predicate = tuple[Callable[..., bool], tuple[tree.Operand, ...]]
+"""A function, and the operands whose values it takes."""
 
-_ORDER: dict[str, Callable[[int, int], bool]] = {"<": lt, "<=": le, ">": gt, ">=": ge}
+type _Found = AttributeValue | None
 
 
 def holds(node: tree.Condition, item: ItemView, values: Sequence[AttributeValue]) -> bool:
@@ -23,91 +24,76 @@ def holds(node: tree.Condition, item: ItemView, values: Sequence[AttributeValue]
     Never fails. An attribute that is missing, or of a type that the operator does not compare, makes a comparison
     false: all but `<>`, which is the opposite of `=`.
     """
-    return _HOLDS[type(node)](node, item, values)
+    if type(node) is tree.And:
+        return holds(node.left, item, values) and holds(node.right, item, values)
+    if type(node) is tree.Or:
+        return holds(node.left, item, values) or holds(node.right, item, values)
+    if type(node) is tree.Not:
+        return not holds(node.condition, item, values)
+    test, operands = predicate_of(node)
+    return test(*[value_of(operand, item, values) for operand in operands])
 
 
-def _and(node: tree.And, item: ItemView, values: _Values) -> bool:
-    left, right = node.left, node.right
-    return _HOLDS[type(left)](left, item, values) and _HOLDS[type(right)](right, item, values)
+def predicate_of(node: tree.Condition) -> Predicate:
+    """Return the meaning of a condition that is no AND, OR or NOT."""
+    return _PREDICATES[type(node)](node)
 
 
-def _or(node: tree.Or, item: ItemView, values: _Values) -> bool:
-    left, right = node.left, node.right
-    return _HOLDS[type(left)](left, item, values) or _HOLDS[type(right)](right, item, values)
+def _exists(value: _Found) -> bool:
+    return value is not None
 
 
-def _not(node: tree.Not, item: ItemView, values: _Values) -> bool:
-    condition = node.condition
-    return not _HOLDS[type(condition)](condition, item, values)
+def _is_missing(value: _Found) -> bool:
+    return value is None
 
 
-def _exists(node: tree.AttributeExists, item: ItemView, _values: _Values) -> bool:
-    return value_at(item, node.path.steps) is not None
+def _equal(left: _Found, right: _Found) -> bool:
+    return left is not None and left == right
 
 
-def _not_exists(node: tree.AttributeNotExists, item: ItemView, _values: _Values) -> bool:
-    return value_at(item, node.path.steps) is None
+def _unequal(left: _Found, right: _Found) -> bool:
+    return left is None or left != right
 
 
-def _compare(node: tree.Compare, item: ItemView, values: _Values) -> bool:
-    first, second = node.left, node.right  # mostly a path and a value, which take fewer calls this way
-    left = value_at(item, first.steps) if type(first) is tree.Path else value_of(first, item, values)
-    right = values[second.slot] if type(second) is tree.Value else value_of(second, item, values)
-    if node.operator == "=":
-        return left is not None and left == right
-    if node.operator == "<>":
-        return left is None or left != right
-    return _ordered(node.operator, left, right)
+def _in_order(*orders: int) -> Callable[[_Found, _Found], bool]:
+    """Return a test of whether `compare` gives one of these results."""
+    return lambda left, right: left is not None and right is not None and compare(left, right) in orders
 
 
-def _ordered(operator: str, left: AttributeValue | None, right: AttributeValue | None) -> bool:
-    if left is None or right is None:
-        return False
-    order = compare(left, right)
-    return order is not None and _ORDER[operator](order, 0)
+_at_most, _at_least = _in_order(-1, 0), _in_order(0, 1)
 
 
-def _between(node: tree.Between, item: ItemView, values: _Values) -> bool:
-    value = value_of(node.operand, item, values)
-    low, high = value_of(node.low, item, values), value_of(node.high, item, values)
-    return _ordered(">=", value, low) and _ordered("<=", value, high)
+def _between(value: _Found, low: _Found, high: _Found) -> bool:
+    return _at_least(value, low) and _at_most(value, high)
 
 
-def _in(node: tree.In, item: ItemView, values: _Values) -> bool:
-    value = value_of(node.operand, item, values)
-    if value is None:
-        return False
-    choices = [value_of(choice, item, values) for choice in node.choices]
-    return any(choice is not None and equal(value, choice) for choice in choices)
+def _is_among(value: _Found, *choices: _Found) -> bool:
+    return value is not None and value in choices
 
 
-def _type(node: tree.AttributeType, item: ItemView, values: _Values) -> bool:
-    value, name = value_of(node.operand, item, values), value_of(node.type, item, values)
+def _has_type(value: _Found, name: _Found) -> bool:
     # A value's only key is its type, such as "N".
     return value is not None and name is not None and name.get("S") in value
 
 
-def _begins_with(node: tree.BeginsWith, item: ItemView, values: _Values) -> bool:
-    value, prefix = value_of(node.operand, item, values), value_of(node.prefix, item, values)
+def _begins_with(value: _Found, prefix: _Found) -> bool:
     return value is not None and prefix is not None and begins_with(value, prefix)
 
 
-def _contains(node: tree.Contains, item: ItemView, values: _Values) -> bool:
-    container, member = value_of(node.operand, item, values), value_of(node.member, item, values)
+def _contains(container: _Found, member: _Found) -> bool:
     return container is not None and member is not None and contains(container, member)
 
 
-# A dispatch table: a filter runs for every scanned item, and `match` is several times slower.
-_HOLDS: dict[type[Any], Callable[[Any, ItemView, _Values], bool]] = {
-    tree.And: _and,
-    tree.Or: _or,
-    tree.Not: _not,
-    tree.Compare: _compare,
-    tree.Between: _between,
-    tree.In: _in,
-    tree.AttributeExists: _exists,
-    tree.AttributeNotExists: _not_exists,
-    tree.AttributeType: _type,
-    tree.BeginsWith: _begins_with,
-    tree.Contains: _contains,
+_COMPARISONS = {"=": _equal, "<>": _unequal, "<": _in_order(-1), "<=": _at_most, ">": _in_order(1), ">=": _at_least}
+
+# A dispatch table, since `match` is several times slower.
+_PREDICATES: dict[type[Any], Callable[[Any], Predicate]] = {
+    tree.Compare: lambda node: (_COMPARISONS[node.operator], (node.left, node.right)),
+    tree.Between: lambda node: (_between, (node.operand, node.low, node.high)),
+    tree.In: lambda node: (_is_among, (node.operand, *node.choices)),
+    tree.AttributeExists: lambda node: (_exists, (node.path,)),
+    tree.AttributeNotExists: lambda node: (_is_missing, (node.path,)),
+    tree.AttributeType: lambda node: (_has_type, (node.operand, node.type)),
+    tree.BeginsWith: lambda node: (_begins_with, (node.operand, node.prefix)),
+    tree.Contains: lambda node: (_contains, (node.operand, node.member)),
 }

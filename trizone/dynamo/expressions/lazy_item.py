@@ -4,7 +4,7 @@ Finding where the attributes begin and end takes a fifth of the time of decoding
 cached for a request's names, so names that change with every request cost no more than others.
 """
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 import msgspec
@@ -73,11 +73,6 @@ class LazyItem(Mapping[str, AttributeValue]):
                 return self[name] if encoded else None
             self._maps[name] = {"M": LazyItem(_split(encoded[len(_MAP_START) : -1]), {})}
         return self._maps[name]
-
-    def dump_only(self, names: Iterable[str]) -> bytes:
-        """Return the canonical JSON of those of the attributes that exist, without decoding them."""
-        encoded = self._encoded
-        return _encode({name: encoded[name] for name in names if name in encoded})
 
     def dump(self) -> bytes:
         """Return the canonical JSON of the whole item."""

@@ -8,7 +8,7 @@ from binascii import a2b_base64
 from collections.abc import Sequence
 from typing import Any
 
-from trizone.dynamo import number, values
+from trizone.dynamo import number
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.expressions.lazy_item import LazyItem
 from trizone.dynamo.expressions.tree import Arithmetic, IfNotExists, ListAppend, Operand, Path, Size, Value
@@ -60,7 +60,7 @@ def _computed(operand: Operand, item: ItemView, slots: Sequence[AttributeValue])
             value = value_at(item, path.steps)
             return value_of(otherwise, item, slots) if value is None else value
         case Size(argument):
-            return _size(value_of(argument, item, slots))
+            return size_of(value_of(argument, item, slots))
         case Arithmetic(operator, left, right):
             return _sum(operator, value_of(left, item, slots), value_of(right, item, slots))
         case ListAppend(first, second):
@@ -76,7 +76,8 @@ def incorrect_type() -> ApiError:
     return validation("An operand in the update expression has an incorrect data type")
 
 
-def _size(value: AttributeValue | None) -> AttributeValue | None:
+def size_of(value: AttributeValue | None) -> AttributeValue | None:
+    """The result of `size`, or None for a missing value or one whose type has no size."""
     if value is None:
         return None
     ((kind, content),) = value.items()
@@ -114,7 +115,7 @@ def contains(container: AttributeValue, member: AttributeValue) -> bool:
     ((kind, content),) = container.items()
     ((member_kind, member_content),) = member.items()
     if kind == "L":
-        return any(values.equal(element, member) for element in content)
+        return member in content
     if kind in ("SS", "NS", "BS"):
         return bool(member_kind == kind[0]) and member_content in content
     if kind != member_kind or kind not in ("S", "B"):
@@ -124,11 +125,9 @@ def contains(container: AttributeValue, member: AttributeValue) -> bool:
 
 def begins_with(value: AttributeValue, prefix: AttributeValue) -> bool:
     """Whether a string or binary begins with the other."""
-    ((kind, content),) = value.items()
-    ((prefix_kind, prefix_content),) = prefix.items()
-    if kind != prefix_kind or kind not in ("S", "B"):
-        return False
-    return bool(_decoded(kind, content).startswith(_decoded(kind, prefix_content)))
+    if "S" in value and "S" in prefix:
+        return bool(value["S"].startswith(prefix["S"]))
+    return "B" in value and "B" in prefix and a2b_base64(value["B"]).startswith(a2b_base64(prefix["B"]))
 
 
 def _decoded(kind: str, content: str) -> Any:

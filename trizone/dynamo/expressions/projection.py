@@ -1,20 +1,26 @@
 """Extracts the part of an item that a projection names.
 
-An item may be a `LazyItem`, which decodes attributes on demand. Its `dump_only` copies attributes without decoding
-them, and its `container` is a `get` that leaves a large map's members undecoded too.
+`project` takes a decoded item or a `LazyItem`, whose `container` leaves a large map's members undecoded.
+A `projector` takes stored JSON and decodes no value: it opens the containers on the paths, and copies what they hold.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
 from functools import lru_cache
-from typing import Any, cast
+from typing import Any
+
+from msgspec import Raw
 
 from trizone.dynamo.expressions.lazy_item import LazyItem
+from trizone.dynamo.expressions.stored_values import AttributePicker, dump_encoded, open_value
 from trizone.dynamo.expressions.tree import Path, Projection, decode_projection
-from trizone.dynamo.values import AttributeValue, Item, ItemView, dump
+from trizone.dynamo.values import AttributeValue, Item, ItemView
 
 CACHED_BYTES_MAX = 4 << 10
 
-type _Wanted = dict[str | int, Any]
+type Projector = Callable[[Sequence[bytes]], list[bytes]]
+"""Takes the canonical JSON of some items, and returns that of their projections."""
+
+type _Wanted = dict[Any, Any]
 """A trie of projected path steps. None selects the whole value."""
 
 
@@ -23,34 +29,25 @@ def project(paths: Projection, item: ItemView) -> Item:
 
     The paths must not overlap. The result shares parts with the item.
     """
-    if all(len(path.steps) == 1 for path in paths):
-        names = [cast(str, path.steps[0]) for path in paths]
-        return {name: item[name] for name in names if name in item}
     return _members(_tree(paths), item)
 
 
-def projector(paths: Projection) -> Callable[[ItemView], bytes]:
-    """Return a function that gives the canonical JSON of `project(paths, item)`. It is faster for many items."""
-    names: list[Any] = [path.steps[0] for path in paths if len(path.steps) == 1]
-    if len(names) < len(paths):
-        wanted = _tree(paths)
-        return lambda item: dump(_members(wanted, item))
-
-    def whole_attributes(item: ItemView) -> bytes:
-        if type(item) is LazyItem:
-            return item.dump_only(names)
-        return dump({name: item[name] for name in names if name in item})
-
-    return whole_attributes
+def projector(paths: Projection) -> Projector:
+    """Return the function that does what `project` does to stored items."""
+    wanted = _tree(paths)
+    pick = AttributePicker(wanted).pick
+    if any(wanted.values()):
+        return lambda bodies: [dump_encoded(_members(wanted, item)) for item in pick(bodies)]
+    return lambda bodies: list(map(dump_encoded, pick(bodies)))
 
 
-def projector_of(encoded: bytes) -> Callable[[ItemView], bytes]:
+def projector_of(encoded: bytes) -> Projector:
     """Return the `projector` of an encoded projection. Those of a usual size are cached, as requests repeat a few."""
     return _cached_projector(encoded) if len(encoded) <= CACHED_BYTES_MAX else projector(decode_projection(encoded))
 
 
 @lru_cache(maxsize=1024)
-def _cached_projector(encoded: bytes) -> Callable[[ItemView], bytes]:
+def _cached_projector(encoded: bytes) -> Projector:
     return projector(decode_projection(encoded))
 
 
@@ -64,35 +61,40 @@ def _tree(paths: Projection) -> _Wanted:
     return root
 
 
-def _members(wanted: _Wanted, members: ItemView) -> Item:
+def _members(wanted: _Wanted, members: Mapping[str, Any]) -> Item:
+    """The projected members of an item or map. The work is bounded by the number of either."""
     found: Item = {}
-    for step, below in wanted.items():
-        name = cast(str, step)
-        value = members.container(name) if below and type(members) is LazyItem else members.get(name)
-        part = _part(below, value)
-        if part is not None:
+    for name in wanted if len(wanted) <= len(members) else members:
+        if name not in members or name not in wanted:
+            continue
+        if (below := wanted[name]) is None:
+            found[name] = members[name]
+        elif part := _part(below, members.container(name) if type(members) is LazyItem else members[name]):
             found[name] = part
     return found
 
 
-def _part(wanted: _Wanted | None, value: AttributeValue | None) -> AttributeValue | None:
-    """The projected part of a value; None if nothing matches."""
-    if wanted is None or value is None:
-        return value
-    ((kind, content),) = value.items()
-    if kind == "M":
-        members = _members(wanted, content)
+def _part(wanted: _Wanted, value: Any) -> AttributeValue | None:
+    """The projected part of a value, which may be encoded; None if nothing matches."""
+    if type(value) is Raw:
+        value = open_value(value)
+    if "M" in value:
+        members = _members(wanted, value["M"])
         return {"M": members} if members else None
-    if kind == "L":
-        elements = _elements(wanted, content)
+    if "L" in value:
+        elements = _elements(wanted, value["L"])
         return {"L": elements} if elements else None
     return None
 
 
-def _elements(wanted: _Wanted, elements: list[AttributeValue]) -> list[AttributeValue]:
-    indexes = sorted([step for step in wanted if isinstance(step, int) and step < len(elements)])
-    parts = [_part(wanted[index], elements[index]) for index in indexes]
-    return [part for part in parts if part is not None]
+def _elements(wanted: _Wanted, elements: list[Any]) -> list[AttributeValue]:
+    found = []
+    for index in sorted([step for step in wanted if type(step) is int and step < len(elements)]):
+        if (below := wanted[index]) is None:
+            found.append(elements[index])
+        elif part := _part(below, elements[index]):
+            found.append(part)
+    return found
 
 
 def paths_of(names: list[str]) -> Projection:

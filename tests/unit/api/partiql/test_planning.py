@@ -11,6 +11,7 @@ from trizone.api.partiql.next_token import Position, decode_token, encode_token,
 from trizone.api.partiql.parse import parse
 from trizone.api.partiql.planning import ReadPlan, conjunction_of, item_key, plan_select
 from trizone.api.partiql.statements import Select
+from trizone.cluster.runtime.steps import at_once
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.key_condition import resolve_key_condition
@@ -177,7 +178,7 @@ def test_less_than_a_key_names_no_item(text: str) -> None:
 def rows(projection: str, *items: dict[str, AttributeValue]) -> Any:
     statement = parse(f"SELECT {projection} FROM t").statement
     assert isinstance(statement, Select)
-    return orjson.loads(b"[%b]" % columns.rows(statement, [orjson.dumps(item) for item in items]))
+    return orjson.loads(b"[%b]" % at_once(columns.rows(statement, [orjson.dumps(item) for item in items])))
 
 
 ITEM: dict[str, AttributeValue] = {
