@@ -14,7 +14,6 @@ from trizone.cluster.monitoring.certificate_watch import CertificateWatch
 from trizone.cluster.monitoring.clock_metrics import ClockMetrics
 from trizone.cluster.monitoring.status_server import StatusServer
 from trizone.cluster.monitoring.telemetry import process_registry
-from trizone.cluster.net.grpc_security import security_of
 from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.process import StartError, run_service, settle_garbage, until_stopped
 from trizone.cluster.runtime.clock import SystemClock
@@ -23,6 +22,7 @@ from trizone.cluster.runtime.image import image_start
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.security.access import ROUTER
 from trizone.cluster.security.credentials_file import read_credentials
+from trizone.cluster.security.own_credentials import security_of
 from trizone.cluster.security.secrets import SecretError, read_keyring
 from trizone.cluster.settings import RouterSettings
 from trizone.cluster.system.watchdog import watchdog

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import argparse
+import atexit
+import gc
 import os
 import signal
 import sys
@@ -83,6 +85,8 @@ COMMANDS = {name: summary for group in GROUPS.values() for name, summary in grou
 _SUMMARY = "Trizone is a replicated DynamoDB cluster to run, test against and break."
 _SPAWNING_STORAGE = ("up", "container", "demo", "run")
 """The commands that may run storage nodes in child processes, where a missing module would end in a traceback."""
+_GARBAGE_THRESHOLD = 100_000
+"""How many new objects start a collection. The imports of `trizone status` make fewer."""
 _MODULES = {
     "up": "up",
     "container": "up",
@@ -199,6 +203,16 @@ def _chosen(words: Sequence[str]) -> str | None:
     return None if not words or (words[0].startswith("-") and COMMANDS.keys() & words) else words[0]
 
 
+def _spare_garbage_collection(arguments: argparse.Namespace) -> None:
+    """Keep the collector from searching a client command's imports, which takes a fifth of its time.
+
+    Python searches them several times as it exits. Only a user's code may need that, to flush a file that it left open.
+    """
+    gc.set_threshold(_GARBAGE_THRESHOLD)
+    if "runs_user_code" not in arguments:
+        atexit.register(gc.freeze)
+
+
 def main(argv: Sequence[str] | None = None) -> int:
     """Run the command that `argv` names (by default the process's arguments), and return its exit code."""
     _open_standard_streams()
@@ -210,6 +224,8 @@ def main(argv: Sequence[str] | None = None) -> int:
         with without_garbage_collection():
             top = parser(_chosen(words))
         arguments = top.parse_args(words)
+        if argv is None and "url" in arguments:
+            _spare_garbage_collection(arguments)
         if "url" in arguments and os.environ.get("AWS_ENDPOINT_URL_DYNAMODB"):  # `url` marks commands with a target
             from trizone.cli.guidance.sdk_endpoint import follow_sdk_endpoint
 

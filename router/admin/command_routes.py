@@ -8,8 +8,8 @@ import msgspec
 
 from trizone.api.http.messages import HttpRequest
 from trizone.cluster.catalog.splits import SPLIT_METHOD
+from trizone.cluster.clients.command_route import PATH
 from trizone.cluster.clients.commands import (
-    PATH,
     AcknowledgeEvents,
     AdminCommand,
     AdminConnection,

@@ -11,8 +11,8 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from trizone.cluster.net.grpc_security import Security
 from trizone.cluster.net.grpc_transport import GrpcTransport
+from trizone.cluster.security.own_credentials import Security
 from trizone.cluster.security.tls import TlsCredentials, TlsFiles
 from trizone.toolkit.local.certificates import Pair, new_authority, new_certificate, now, write_pair
 

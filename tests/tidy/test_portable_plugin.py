@@ -24,6 +24,9 @@ RUN_BY_OTHER_PYTHONS = {
 NEED_AN_INSTALLATION = {
     "trizone.in_process",
     "trizone.toolkit.client.cluster_client",
+    "trizone.toolkit.client.cluster_routers",
+    "trizone.toolkit.client.direct_status",
+    "trizone.toolkit.client.relayed_status",
     "trizone.toolkit.client.router_client",
     "trizone.toolkit.client.target",
     "trizone.cluster.runtime.imports",

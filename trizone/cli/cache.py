@@ -19,7 +19,7 @@ from trizone.cluster.cache_settings import CacheSettings
 from trizone.cluster.configuration import problem_text
 from trizone.errors import CommandError
 from trizone.toolkit.client.target import Endpoint, SettingsFiles, add_target, locate, needs_settings, parse_endpoint
-from trizone.toolkit.local.data_directory import clusters_in
+from trizone.toolkit.local.data_directory import CERTIFICATES_FOLDER, clusters_in
 from trizone.toolkit.terminal.arguments import Parser, byte_size
 
 _FLAGS = {
@@ -113,8 +113,8 @@ def _dax_url(text: str) -> Endpoint:
 def _control(arguments: argparse.Namespace) -> None:
     """Send `flush`, `advance` or `statistics` to the running caches, and print the result."""
     from trizone.cache.control import CacheCommand, dax_signature, send_command
-    from trizone.cli.report import print_json
     from trizone.toolkit.client.dynamo_client import client_tls_context
+    from trizone.toolkit.terminal.json_output import print_json
 
     def variable(name: str) -> str:
         return os.environ.get(f"AWS_{name}", "").strip()
@@ -149,7 +149,7 @@ def _control(arguments: argparse.Namespace) -> None:
 
 def _caches(arguments: argparse.Namespace) -> list[_CacheAddress]:
     """Find the target's caches. It never guesses the usual port, where another cluster's cache may listen."""
-    from trizone.toolkit.client.operator_access import FOLDER, settings_in
+    from trizone.toolkit.client.located_cluster import settings_in
 
     target = locate(arguments)
     if isinstance(target, Endpoint):
@@ -167,7 +167,7 @@ def _caches(arguments: argparse.Namespace) -> list[_CacheAddress]:
             if process.role == "cache":
                 scheme = "daxs" if process.https else "dax"
                 endpoint = _dax_url(f"{scheme}://{process.address}")
-                caches.append(_CacheAddress(endpoint, process.region, f"{path}/{FOLDER}/ca.pem"))
+                caches.append(_CacheAddress(endpoint, process.region, f"{path}/{CERTIFICATES_FOLDER}/ca.pem"))
     if not caches:
         raise CommandError(f"No cache runs in {target}; start one with trizone up --dax, or name one with --dax.", 1)
     return caches

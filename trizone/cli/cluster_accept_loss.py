@@ -4,14 +4,15 @@ import argparse
 import asyncio
 from functools import partial
 
-from trizone.cli.report import print_json
 from trizone.cluster.clients.survey import take_survey
 from trizone.errors import CommandError
 from trizone.operator_tools.maintenance.accepted_loss import LossReport, accept_loss
 from trizone.toolkit.client import client_for
-from trizone.toolkit.client.cluster_client import ClusterClient, process_addresses
+from trizone.toolkit.client.cluster_client import ClusterClient
+from trizone.toolkit.client.located_cluster import process_addresses
 from trizone.toolkit.client.operator_access import operator_transport
 from trizone.toolkit.client.partner_status import describe_wait, grouped, listed, remedy_for
+from trizone.toolkit.terminal.json_output import print_json
 from trizone.toolkit.terminal.tables import print_wrapped
 
 

@@ -8,7 +8,6 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
-from trizone.cli.report import print_json
 from trizone.cluster.archive.later_states import ArchivedState
 from trizone.cluster.archive.periods import exact_time
 from trizone.cluster.catalog.recoveries import Fate, PartitionLoss
@@ -16,9 +15,11 @@ from trizone.cluster.catalog.splits import INTERNAL_NAME
 from trizone.cluster.clients.recovery import RecoveryReport, Takeover, recover_cluster
 from trizone.dynamo.errors import ApiError
 from trizone.toolkit.client import client_for
-from trizone.toolkit.client.cluster_client import ClusterClient, process_addresses
+from trizone.toolkit.client.cluster_client import ClusterClient
+from trizone.toolkit.client.located_cluster import process_addresses
 from trizone.toolkit.client.operator_access import operator_transport
 from trizone.toolkit.client.router_client import client_error
+from trizone.toolkit.terminal.json_output import print_json
 from trizone.toolkit.terminal.tables import print_table
 from trizone.toolkit.terminal.text import counted, printable
 

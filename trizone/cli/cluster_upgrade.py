@@ -4,7 +4,6 @@ import argparse
 from collections.abc import Sequence
 from contextlib import suppress
 
-from trizone.cli.report import print_json
 from trizone.cluster.clients.commands import ChangeUpgrade
 from trizone.errors import CommandError, UnreachableError
 from trizone.operator_tools.maintenance.facts import ClusterFacts
@@ -12,6 +11,7 @@ from trizone.operator_tools.maintenance.upgrade import UpgradeState, describe_up
 from trizone.operator_tools.maintenance.waiting import attempts_within
 from trizone.toolkit.client import client_for
 from trizone.toolkit.client.cluster_client import ClusterClient
+from trizone.toolkit.terminal.json_output import print_json
 from trizone.toolkit.terminal.text import printable
 
 

@@ -12,10 +12,11 @@ from trizone.cli.guidance.other_clusters import other_cluster
 from trizone.errors import CommandError
 from trizone.operator_tools.launcher.background import launchers_holding, stop
 from trizone.operator_tools.launcher.logs import show_logs
-from trizone.toolkit.client import connect
+from trizone.toolkit.client import routers_of
 from trizone.toolkit.client.server_routes import CLOCK_PATH, RESET_PATH, AdvanceRequest, ClockReply, ResetRequest
 from trizone.toolkit.client.target import DATA_DEFAULT, add_target, local_directory, locate
 from trizone.toolkit.local.data_directory import clusters_in
+from trizone.toolkit.local.discovery import launchers_at, launchers_started_in
 from trizone.toolkit.local.ports import HOST
 from trizone.toolkit.terminal.arguments import Parser, duration, number_between
 from trizone.toolkit.terminal.text import printable
@@ -82,8 +83,6 @@ def _stop(arguments: argparse.Namespace) -> None:
 
 def _launchers_at_endpoint(arguments: argparse.Namespace) -> set[int]:
     """Return the launcher that --port or --endpoint names. Its folder may be gone, or belong to another by now."""
-    from trizone.toolkit.local.discovery import launchers_at  # the other commands may need no asyncio
-
     if arguments.data is not DATA_DEFAULT:
         return set()
     if arguments.endpoint:
@@ -93,8 +92,6 @@ def _launchers_at_endpoint(arguments: argparse.Namespace) -> set[int]:
 
 def _launchers_in(data: Path) -> set[int]:
     """Return the launchers that were started with this folder, and those that hold it. Raises CommandError."""
-    from trizone.toolkit.local.discovery import launchers_started_in
-
     started = launchers_started_in(data)
     try:
         return started | launchers_holding(clusters_in(data))
@@ -123,7 +120,7 @@ def _ask[Reply](arguments: argparse.Namespace, path: str, request: object, kind:
     from trizone.toolkit.client.router_client import COMMAND_TIMEOUT_S  # stop and logs need no client
 
     # Send it unsigned. A server with --isolate would otherwise apply it only to the signature's access key.
-    router = connect(locate(arguments), {"AWS_ACCESS_KEY_ID": ""}).router
+    router = routers_of(locate(arguments), {"AWS_ACCESS_KEY_ID": ""}).router
     prefix = f"/key/{arguments.key}" if arguments.key else ""
     return router.ask(kind, "PUT", prefix + path, msgspec.json.encode(request), COMMAND_TIMEOUT_S)
 

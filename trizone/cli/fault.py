@@ -7,9 +7,10 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from trizone.cli.first_region import client_for_action
+from trizone.cli.first_region import region_for_action
 from trizone.cluster.faults.model import DEFAULT_SECONDS, KINDS, REQUEST_KINDS, FaultError
 from trizone.errors import ClientError, CommandError
+from trizone.toolkit.client import routers_of
 from trizone.toolkit.client.target import add_target, parse_endpoint
 from trizone.toolkit.terminal.arguments import Parser, number_between
 from trizone.toolkit.terminal.tables import print_table
@@ -87,7 +88,7 @@ def define_fault(fault: Parser) -> None:
 
 def _run(action: Callable[[RouterClient, argparse.Namespace], None], arguments: argparse.Namespace) -> None:
     """Call `action` with a client of the cluster's router, and turn its errors into exit code 1."""
-    router = client_for_action(arguments).router
+    router = routers_of(region_for_action(arguments)).router
     try:
         action(router, arguments)
     except (FaultError, ClientError) as error:

@@ -5,23 +5,18 @@ import os
 import shlex
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-from trizone.toolkit.client import client_for, connect
-from trizone.toolkit.client.target import locate
+from trizone.toolkit.client.target import Target, locate
 from trizone.toolkit.terminal.text import printable
 
-if TYPE_CHECKING:
-    from trizone.toolkit.client.cluster_client import ClusterClient
+
+def region_for_action(arguments: argparse.Namespace) -> Target:
+    """Return the named cluster. Among several regions, only the action `list` takes the first."""
+    return first_region(arguments) if arguments.action == "list" else locate(arguments)
 
 
-def client_for_action(arguments: argparse.Namespace) -> ClusterClient:
-    """Return a client of the named cluster. Among several regions, only the action `list` takes the first."""
-    return client_of_first_region(arguments) if arguments.action == "list" else client_for(arguments)
-
-
-def client_of_first_region(arguments: argparse.Namespace) -> ClusterClient:
-    """Return a client of the named cluster. Among several regions it takes the first, even if that one is down."""
+def first_region(arguments: argparse.Namespace) -> Target:
+    """Return the named cluster. Among several regions it takes the first, even if that one is down."""
     from trizone.toolkit.local.data_directory import REGIONS_FILE, known_replicators  # late, so that --help is quick
 
     target = locate(arguments)
@@ -31,4 +26,4 @@ def client_of_first_region(arguments: argparse.Namespace) -> ClusterClient:
                 other = shlex.quote(str(target / second))
                 print(printable(f"Using the first region, {first}; --data {other} chooses another."), file=sys.stderr)
                 target /= first
-    return connect(target)
+    return target

@@ -4,10 +4,10 @@ import sys
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
-from trizone.cli.report import print_json
 from trizone.cluster.catalog.jobs import Job
 from trizone.toolkit.client.status_model import Status
 from trizone.toolkit.client.work_status import WorkStatus
+from trizone.toolkit.terminal.json_output import print_json
 from trizone.toolkit.terminal.tables import GREEN, RED, YELLOW, Styled, print_table
 from trizone.toolkit.terminal.text import progress_bar
 

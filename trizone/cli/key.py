@@ -163,7 +163,7 @@ def _create(arguments: argparse.Namespace, path: Path) -> None:
 
 
 def _list(arguments: argparse.Namespace, path: Path) -> None:
-    from trizone.cli.report import print_json
+    from trizone.toolkit.terminal.json_output import print_json
 
     columns = ("name", "state", "versions", "id")
     rows = [(key.name, "enabled" if key.enabled else "disabled", len(key.versions), key.id) for key in read_keys(path)]

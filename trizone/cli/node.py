@@ -5,9 +5,9 @@ import json
 import sys
 from dataclasses import asdict
 
-from trizone.cli.first_region import client_for_action
+from trizone.cli.first_region import region_for_action
 from trizone.errors import CommandError
-from trizone.toolkit.client import client_for
+from trizone.toolkit.client import client_for, connect
 from trizone.toolkit.client.target import DATA_DEFAULT, add_target
 from trizone.toolkit.terminal.arguments import Parser, duration, folder_path
 
@@ -152,7 +152,7 @@ def _manage(arguments: argparse.Namespace) -> None:
     from trizone.cluster.clients.commands import ManageNodes
 
     command = ManageNodes() if arguments.action == "list" else ManageNodes(arguments.action, arguments.node)
-    nodes, note = client_for_action(arguments).run(command)
+    nodes, note = connect(region_for_action(arguments)).run(command)
     if note:
         print(note, file=sys.stderr)
     if arguments.json:

@@ -5,7 +5,6 @@ import time
 from collections.abc import Sequence
 from typing import Final
 
-from trizone.cli.report import print_json
 from trizone.errors import CommandError, UnreachableError
 from trizone.operator_tools.maintenance.decommission import decommission
 from trizone.operator_tools.maintenance.facts import ClusterFacts
@@ -13,6 +12,7 @@ from trizone.operator_tools.maintenance.stopping import reasons_not_to_stop
 from trizone.operator_tools.maintenance.waiting import attempts_within
 from trizone.toolkit.client import client_for
 from trizone.toolkit.client.cluster_client import ClusterClient
+from trizone.toolkit.terminal.json_output import print_json
 from trizone.toolkit.terminal.progress import print_progress, warn
 from trizone.toolkit.terminal.text import printable
 

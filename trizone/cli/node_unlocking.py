@@ -18,7 +18,7 @@ from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.settings import AutoAdminSettings, Settings, SettingsError, StorageNodeSettings
 from trizone.errors import CommandError
 from trizone.storagenode.space.folder_contents import CONTENTS
-from trizone.toolkit.client.operator_access import settings_in
+from trizone.toolkit.client.located_cluster import settings_in
 
 _CONTENTS: Final = (*CONTENTS, STATE_FILE)
 

@@ -5,11 +5,11 @@ A *sealed* partition has split, and its children have taken over its keys.
 
 from collections import Counter, defaultdict
 from collections.abc import Container, Iterable, Iterator, Sequence
+from typing import TYPE_CHECKING
 
 import msgspec
 
 from trizone.cluster.catalog.splits import INTERNAL_NAME
-from trizone.cluster.clients.commands import NodeStatus
 from trizone.cluster.disk_use import NodeDiskUse
 from trizone.toolkit.client.disk_status import node_rows, table_rows
 from trizone.toolkit.client.findings import (
@@ -32,8 +32,12 @@ from trizone.toolkit.client.status_model import (
 )
 from trizone.toolkit.client.window_status import describe_windows
 from trizone.toolkit.client.work_status import WORK_NAMED, describe_work
+from trizone.toolkit.terminal.json_output import print_json
 from trizone.toolkit.terminal.tables import GREEN, RED, YELLOW, Styled, print_table, print_wrapped
 from trizone.toolkit.terminal.text import counted, printable
+
+if TYPE_CHECKING:
+    from trizone.cluster.clients.commands import NodeStatus
 
 COLOURS = {
     **dict.fromkeys(("ok", "up", "live", "leader", "follower"), GREEN),
@@ -218,11 +222,6 @@ def _contents(each: PartitionStatus) -> Sequence[object]:
         each.parent,
         children,
     )
-
-
-def print_json(content: object) -> None:
-    """Print indented JSON."""
-    print(msgspec.json.format(msgspec.json.encode(content)).decode())
 
 
 def _state(state: str, remark: str = "") -> Styled:

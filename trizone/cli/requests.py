@@ -9,10 +9,11 @@ from typing import TYPE_CHECKING, NoReturn
 
 import msgspec
 
-from trizone.cli.first_region import client_of_first_region
+from trizone.cli.first_region import first_region
 from trizone.cluster.monitoring.kept_requests import KeptQuery
 from trizone.cluster.monitoring.request_feed import PATH, FeedCursors, FeedPage, RequestRecord
 from trizone.errors import ClientError, CommandError
+from trizone.toolkit.client import routers_of
 from trizone.toolkit.client.target import add_target, parse_endpoint
 from trizone.toolkit.terminal.arguments import Parser
 from trizone.toolkit.terminal.text import counted, printable
@@ -60,7 +61,7 @@ def _show_kept(arguments: argparse.Namespace) -> int:
     from trizone.toolkit.client.kept_records import kept_requests  # late, so that --help is quick
 
     query = KeptQuery(arguments.id or "", arguments.table or "", arguments.slow, arguments.errors)
-    records, problems = kept_requests(client_of_first_region(arguments).routers, query)
+    records, problems = kept_requests(routers_of(first_region(arguments)).routers, query)
     for problem in problems:
         print(printable(problem), file=sys.stderr)
     if not records and arguments.id:
@@ -122,7 +123,7 @@ class Watcher:
 
 def _watch(arguments: argparse.Namespace) -> NoReturn:
     """Print requests until interrupted. Raises ClientError if a router refuses the first poll."""
-    watchers = [Watcher(router) for router in client_of_first_region(arguments).routers]
+    watchers = [Watcher(router) for router in routers_of(first_region(arguments)).routers]
     print("Watching requests; Ctrl-C stops.", file=sys.stderr)
     if not arguments.json:
         print(_LINE.format(*_HEADINGS))

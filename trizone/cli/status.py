@@ -1,13 +1,13 @@
 """Defines and runs `trizone status`, `tables` and `jobs`, which each print a part of a cluster's status."""
 
 import argparse
-from dataclasses import replace
+from copy import replace
 from typing import TYPE_CHECKING
 
 from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.errors import CommandError
-from trizone.toolkit.client import client_for
-from trizone.toolkit.client.target import add_target, parse_endpoint
+from trizone.toolkit.client import status_reader
+from trizone.toolkit.client.target import add_target, locate, parse_endpoint
 from trizone.toolkit.terminal.arguments import Parser, duration
 
 if TYPE_CHECKING:
@@ -49,14 +49,15 @@ def _add_shared_options(command: Parser) -> None:
     add_target(command, url=parse_endpoint)
 
 
-def _read(arguments: argparse.Namespace, *, disks: bool = False) -> list[Status]:
+def _read(arguments: argparse.Namespace, *, disks: bool = False, all_regions: bool = False) -> list[Status]:
     """Return the cluster's status, or each running region's for the data directory of `trizone up --regions`."""
     from trizone.cluster.clients.survey import DISK_PATH, PATH
+    from trizone.toolkit.client.located_cluster import LocatedCluster
 
-    client, path = client_for(arguments), DISK_PATH if disks else PATH
-    if arguments.json:  # the JSON output describes one cluster
-        return [client.status(path)]
-    return [region.status(path) for region in client.regions()]
+    cluster = LocatedCluster(locate(arguments), {})
+    is_single = arguments.json and not all_regions  # the JSON output describes one cluster
+    regions = [cluster] if is_single else cluster.regions()
+    return [status_reader(region).status(DISK_PATH if disks else PATH) for region in regions]
 
 
 def _status(arguments: argparse.Namespace) -> int:
@@ -72,7 +73,7 @@ def _check(arguments: argparse.Namespace) -> int:
     from trizone.cli.status_check import check_status
 
     def read() -> list[Status]:
-        return [region.status() for region in client_for(arguments).regions()]
+        return _read(arguments, all_regions=True)
 
     if arguments.table or arguments.details:
         raise CommandError("--check judges the whole cluster, so it takes neither --table nor --details.")

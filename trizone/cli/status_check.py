@@ -1,14 +1,14 @@
 """Runs `trizone status --check`, which tells scripts by its exit code whether a cluster is healthy."""
 
 from collections.abc import Callable
-from dataclasses import replace
+from copy import replace
 from typing import Final
 
-from trizone.cli.report import print_json
 from trizone.errors import UnreachableError
 from trizone.operator_tools.maintenance.waiting import attempts_within
 from trizone.toolkit.client.findings import StatusFinding, causes_of
 from trizone.toolkit.client.status_model import Status
+from trizone.toolkit.terminal.json_output import print_json
 from trizone.toolkit.terminal.text import printable
 
 EXIT_CODES: Final = {"unavailable": 1, "degraded": 3, "warning": 3, "healthy": 0}

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING, get_args
 
 import msgspec
 
-from trizone.cli.first_region import client_of_first_region
+from trizone.cli.first_region import first_region
 from trizone.dynamo.throughput_limits import Mode
 from trizone.errors import CommandError
-from trizone.toolkit.client import client_for
+from trizone.toolkit.client import client_for, routers_of
 from trizone.toolkit.client.target import add_target
 from trizone.toolkit.terminal.arguments import Parser
 from trizone.toolkit.terminal.tables import print_table
@@ -55,7 +55,7 @@ def throttle_table(arguments: argparse.Namespace) -> None:
 def show_hot_keys(arguments: argparse.Namespace) -> None:
     """Print the most used and most throttled keys of a table and its indexes."""
     table = arguments.table
-    found = client_of_first_region(arguments).router.hot_keys(table)
+    found = routers_of(first_region(arguments)).router.hot_keys(table)
     if not found:
         raise CommandError(f"There is no table {table!r}.", code=1)
     if arguments.json:

@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from trizone.cli.first_region import client_for_action
+from trizone.cli.first_region import region_for_action
 from trizone.cluster.runtime.text_files import TextError, decode_text, read_limited
 from trizone.dynamo.access.condition_keys import check_new_denies
 from trizone.dynamo.access.user import (
@@ -23,7 +23,7 @@ from trizone.dynamo.access.user import (
 )
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
-from trizone.toolkit.client import client_for
+from trizone.toolkit.client import client_for, connect
 from trizone.toolkit.client.target import add_target, target_options
 from trizone.toolkit.terminal.arguments import Parser, positive_number
 from trizone.toolkit.terminal.text import command_line
@@ -194,7 +194,7 @@ def _policy_show(arguments: argparse.Namespace) -> None:
 
 
 def _users(arguments: argparse.Namespace) -> UsersClient:
-    return client_for_action(arguments).users(arguments.key_file)
+    return connect(region_for_action(arguments)).users(arguments.key_file)
 
 
 def _show_key(arguments: argparse.Namespace, key: NewKey | None) -> None:

@@ -5,12 +5,15 @@ The leader charges these to buckets, metrics and load (`WriteCost`); routers tur
 """
 
 from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING
 
 import msgspec
 
-from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.capacity import read_units, transactional_read_units, transactional_write_units, write_units
 from trizone.dynamo.table import Index, Table
+
+if TYPE_CHECKING:
+    from trizone.cluster.wire import storage_pb2
 
 
 class Cost(msgspec.Struct, frozen=True):

@@ -9,13 +9,13 @@ from trizone.cluster.monitoring.certificate_watch import CertificateWatch
 from trizone.cluster.monitoring.clock_metrics import ClockMetrics
 from trizone.cluster.monitoring.status_server import StatusServer
 from trizone.cluster.monitoring.telemetry import process_registry
-from trizone.cluster.net.grpc_security import security_of
 from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.process import run_service, until_stopped
 from trizone.cluster.process_report import METHODS, ProcessReporter
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.runtime.random_source import SystemRandom
 from trizone.cluster.security.access import REPLICATOR
+from trizone.cluster.security.own_credentials import security_of
 from trizone.cluster.settings import ReplicatorSettings
 from trizone.cluster.system.watchdog import watchdog
 from trizone.cluster.timekeeping.agreed_clock import AgreedClock

@@ -13,10 +13,10 @@ from trizone.__main__ import main
 from trizone.cluster.archive.encoding import encode_document
 from trizone.cluster.archive.stack_copy import StackCopy
 from trizone.cluster.key_range import ALL_KEYS
-from trizone.cluster.net.grpc_security import security_of
 from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.net.transport import TransportError
 from trizone.cluster.requests.call import Call, PartitionSplitError
+from trizone.cluster.security.own_credentials import security_of
 from trizone.cluster.wire import storage_pb2
 from trizone.errors import ClientError
 from trizone.operator_tools.backup.rows import RelayedRows

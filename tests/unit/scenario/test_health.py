@@ -1,6 +1,6 @@
 """A run reports a recovery after a failure, but not after each move of a replica."""
 
-from dataclasses import replace
+from copy import replace
 
 import pytest
 

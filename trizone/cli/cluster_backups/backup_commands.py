@@ -9,7 +9,6 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from trizone.cli.report import print_json
 from trizone.errors import CommandError
 from trizone.operator_tools.backup.backup import (
     CreatedBackup,
@@ -27,6 +26,7 @@ from trizone.operator_tools.backup.restore import RestoreOptions, restore_cluste
 from trizone.operator_tools.backup.scheduled import ScheduledBackup, ScheduleOptions, end_schedule
 from trizone.toolkit.client import client_for
 from trizone.toolkit.client.cluster_client import ClusterClient
+from trizone.toolkit.terminal.json_output import print_json
 from trizone.toolkit.terminal.progress import ProgressEvent, print_progress, print_progress_to_stderr, warn
 from trizone.toolkit.terminal.tables import print_table
 from trizone.toolkit.terminal.text import counted, printable

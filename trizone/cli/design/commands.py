@@ -4,9 +4,10 @@ import argparse
 import logging
 from pathlib import Path
 
-from trizone.cli.first_region import client_of_first_region
+from trizone.cli.first_region import first_region
 from trizone.cli.stacks.commands import FILE_HELP, add_template_options
 from trizone.errors import CommandError
+from trizone.toolkit.client import routers_of
 from trizone.toolkit.client.target import DATA_DEFAULT, add_target
 from trizone.toolkit.terminal.arguments import Parser, number_between, positive_number
 
@@ -116,7 +117,7 @@ def _advise(arguments: argparse.Namespace) -> int:
     options = AdviceOptions(read_prices(arguments.prices), arguments.scale, arguments.strict, arguments.json)
     if arguments.program:
         return advise_on_command(arguments.program, options)
-    return advise_on_cluster(client_of_first_region(arguments).routers, arguments.seconds, options)
+    return advise_on_cluster(routers_of(first_region(arguments)).routers, arguments.seconds, options)
 
 
 def _names_a_cluster(arguments: argparse.Namespace) -> bool:

@@ -13,13 +13,14 @@ from pathlib import Path
 import msgspec
 
 from trizone.cli.design.sources import FileSource, live_table
-from trizone.cli.first_region import client_of_first_region
+from trizone.cli.first_region import first_region
 from trizone.data_tools.design.drafts.draft import TABLES_MAX, Draft, TableSource
 from trizone.data_tools.design.file.reading import FILE_BYTES_MAX
 from trizone.data_tools.design.model import DesignError
 from trizone.dynamo.definition.members import used_attributes
 from trizone.dynamo.table import Table
 from trizone.errors import CommandError
+from trizone.toolkit.client import routers_of
 from trizone.toolkit.client.stacks import StackSource
 from trizone.toolkit.local.output_files import write_output
 from trizone.toolkit.terminal.progress import warn
@@ -74,7 +75,7 @@ def _tables(arguments: argparse.Namespace) -> tuple[list[TableSource], bool]:
         raise CommandError(
             "--name, --parameter, --stage, --cdk-stack and --sam-env are for a template, not for --table."
         )
-    with client_of_first_region(arguments).api() as client:
+    with routers_of(first_region(arguments)).api() as client:
         return [live_table(client, name) for name in dict.fromkeys(arguments.table)], False
 
 

@@ -4,7 +4,6 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any, Final
 
-from trizone.cli.report import show
 from trizone.cli.shell.locating import partitions_holding
 from trizone.cli.shell.options import FORMATS
 from trizone.cli.shell.schema import spec_of
@@ -15,6 +14,7 @@ from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.values import Item
 from trizone.errors import CommandError
+from trizone.toolkit.client import status_reader
 
 _STATEMENTS: Final = """
 Statements are PartiQL, and end with a semicolon. Strings have single quotes:
@@ -93,7 +93,7 @@ def _locate(shell: Shell, source: str, *values: str) -> None:
     name, _, index = source.partition("/")
     spec = spec_of(described_table(shell.client, name))
     rows = []
-    for partition in partitions_holding(spec, index, values, shell.cluster.status().partitions):
+    for partition in partitions_holding(spec, index, values, status_reader(shell.cluster).status().partitions):
         for replica in partition.replicas:
             role = "no answer" if replica.role == "unknown" else replica.role
             if role == "leader" and replica.node != partition.leader:
@@ -113,9 +113,11 @@ def _locate(shell: Shell, source: str, *values: str) -> None:
 
 
 def _status(shell: Shell) -> None:
+    from trizone.cli.report import show  # it loads protobuf
+
     if shell.options.format == "csv":
         raise CommandError("The status cannot be written as CSV; first choose \\format table or \\format json.", code=1)
-    show(shell.cluster.status(), as_json=shell.options.format != "table", names_options=False)
+    show(status_reader(shell.cluster).status(), as_json=shell.options.format != "table", names_options=False)
 
 
 def _format(shell: Shell, name: str = "") -> None:

@@ -5,13 +5,15 @@ import os
 import sys
 from typing import TYPE_CHECKING
 
+from trizone.cli.first_region import first_region
 from trizone.cli.shell.options import FORMATS, ShellOptions
+from trizone.toolkit.client import routers_of
 from trizone.toolkit.client.target import Endpoint, add_target, parse_endpoint
 from trizone.toolkit.terminal.arguments import Parser, port_number
 
 if TYPE_CHECKING:
     from trizone.cli.shell.shell import Shell
-    from trizone.toolkit.client.cluster_client import ClusterClient
+    from trizone.toolkit.client.cluster_routers import ClusterRouters
 
 
 def define_sql(sql: Parser) -> None:
@@ -68,9 +70,7 @@ def _add_shared_options(command: Parser) -> None:
 
 
 def _sql(arguments: argparse.Namespace) -> None:
-    from trizone.cli.first_region import client_of_first_region
-
-    shell = _shell(client_of_first_region(arguments), arguments)
+    shell = _shell(routers_of(first_region(arguments)), arguments)
     if not _is_interactive(arguments):
         _run_batch(shell, arguments)
         return
@@ -88,9 +88,8 @@ def _demo(arguments: argparse.Namespace) -> None:
         print("Starting a temporary cluster in three zones...", flush=True)
     with temporary_cluster(arguments.port) as directory:
         from trizone.cli.shell import demo
-        from trizone.toolkit.client import connect
 
-        shell = _shell(connect(directory), arguments)
+        shell = _shell(routers_of(directory), arguments)
         demo.prepare(shell)
         if not _is_interactive(arguments):
             _run_batch(shell, arguments)
@@ -106,7 +105,7 @@ def _is_interactive(arguments: argparse.Namespace) -> bool:
     return arguments.execute is None and sys.stdin.isatty() and sys.stdout.isatty()
 
 
-def _shell(cluster: ClusterClient, arguments: argparse.Namespace) -> Shell:
+def _shell(cluster: ClusterRouters, arguments: argparse.Namespace) -> Shell:
     from trizone.cli.shell.backslash import COMMANDS
     from trizone.cli.shell.shell import Shell
 

@@ -21,6 +21,7 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Index, KeySchema
 from trizone.dynamo.values import Item
 from trizone.errors import CommandError
+from trizone.toolkit.client import status_reader
 
 CUSTOMERS: Final = 20
 ORDERS_EACH: Final = 3
@@ -83,7 +84,7 @@ def _order_lines(number: int) -> Iterator[Item]:
 
 def greet(shell: Shell) -> list[str]:
     """Print the suggested steps, and return what they ask the user to type."""
-    (partition,) = partitions_holding(_SHOP, "", _KEY, shell.cluster.status().partitions)
+    (partition,) = partitions_holding(_SHOP, "", _KEY, status_reader(shell.cluster).status().partitions)
     steps = {
         "Read an item": _QUERY,
         "Find its three copies": _LOCATE,

@@ -1,6 +1,7 @@
 """Finds the partitions that hold a key. Pure."""
 
 from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -9,7 +10,9 @@ from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.errors import validation
 from trizone.dynamo.keys import next_key, prefix_end
-from trizone.toolkit.client.status_model import PartitionStatus
+
+if TYPE_CHECKING:
+    from trizone.toolkit.client.status_model import PartitionStatus
 
 
 def partitions_holding(

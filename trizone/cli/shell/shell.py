@@ -16,7 +16,7 @@ from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.values import Item
 from trizone.errors import CommandError, UnreachableError
-from trizone.toolkit.client.cluster_client import ClusterClient
+from trizone.toolkit.client.cluster_routers import ClusterRouters
 from trizone.toolkit.client.destination import server_kind
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.client.target import Endpoint
@@ -53,7 +53,7 @@ class ShellCommand:
 class Shell:
     """A connection to one cluster, with the user's choices. It raises ClientError if no Trizone answers."""
 
-    def __init__(self, cluster: ClusterClient, options: ShellOptions, commands: Sequence[ShellCommand]) -> None:
+    def __init__(self, cluster: ClusterRouters, options: ShellOptions, commands: Sequence[ShellCommand]) -> None:
         self.cluster = cluster
         self.options = options
         self.commands = list(commands)

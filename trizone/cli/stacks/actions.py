@@ -14,15 +14,16 @@ from dataclasses import asdict
 from itertools import chain, count
 from typing import TextIO
 
-from trizone.cli.first_region import client_of_first_region
+from trizone.cli.first_region import first_region
 from trizone.cli.stacks.seeds import wants_seeds
 from trizone.errors import CommandError, RefusedError
 from trizone.formats.rows import SeedFile
 from trizone.stacks import DeployedStack
-from trizone.toolkit.client import client_for
+from trizone.toolkit.client import routers_of
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.client.stack_plans import NAME_ADVICE, PlannedChange, ProposedChanges
 from trizone.toolkit.client.stacks import ItemsAtRiskError, StackClient, StackSource
+from trizone.toolkit.client.target import locate
 from trizone.toolkit.terminal.cells import padding, width_of
 from trizone.toolkit.terminal.progress import print_progress_to_stderr
 from trizone.toolkit.terminal.tables import print_table
@@ -94,7 +95,7 @@ def list_stacks(arguments: argparse.Namespace) -> None:
 
 def delete(arguments: argparse.Namespace) -> None:
     """Delete a stack. As on AWS, a missing stack is no error. Among several regions, the user must name one."""
-    router = client_for(arguments).router
+    router = routers_of(locate(arguments)).router
     router.probe()
     client = StackClient(router, say)
     name = arguments.stack_name or arguments.name or ""
@@ -216,6 +217,6 @@ def _advice() -> Iterator[None]:
 
 
 def _router(arguments: argparse.Namespace) -> RouterClient:
-    router = client_of_first_region(arguments).router
+    router = routers_of(first_region(arguments)).router
     router.probe()
     return router

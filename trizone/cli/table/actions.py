@@ -7,15 +7,16 @@ from datetime import UTC, datetime
 from typing import Any, NoReturn
 
 from trizone.api.http.messages import IGNORE_INDEX_BUILDS_HEADER
-from trizone.cli.first_region import client_of_first_region
-from trizone.cli.report import print_json
+from trizone.cli.first_region import first_region
 from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.errors import ApiError
 from trizone.errors import CommandError
-from trizone.toolkit.client import client_for
+from trizone.toolkit.client import routers_of
 from trizone.toolkit.client.destination import server_kind
 from trizone.toolkit.client.router_client import RouterClient
+from trizone.toolkit.client.target import locate
+from trizone.toolkit.terminal.json_output import print_json
 from trizone.toolkit.terminal.tables import print_table
 from trizone.toolkit.terminal.text import confirm_loss, printable
 
@@ -24,7 +25,7 @@ INDEX_KINDS = {"GlobalSecondaryIndexes": "global", "LocalSecondaryIndexes": "loc
 
 def describe_table(arguments: argparse.Namespace) -> None:
     """Print a table's settings and indexes. The JSON merges DescribeTable, DescribeTimeToLive and the tags."""
-    with client_of_first_region(arguments).api() as client:
+    with routers_of(first_region(arguments)).api() as client:
         table = described_table(client, arguments.table)
         described: dict[str, Any] = {"Table": table}
         denied: list[str] = []
@@ -64,7 +65,7 @@ def delete_table(arguments: argparse.Namespace) -> None:
     """Delete a table of Trizone. If it may have items, ask first, unless --delete-items is given."""
     if arguments.endpoint and server_kind(arguments.endpoint.host, {}) == "aws":
         _refuse(f"{arguments.endpoint} is DynamoDB on AWS")
-    cluster = client_for(arguments)
+    cluster = routers_of(locate(arguments))
     name = arguments.table
     with cluster.api() as client:
         if server_kind(client.endpoint.host, cluster.router.headers) != "trizone":

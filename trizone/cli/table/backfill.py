@@ -32,7 +32,7 @@ from trizone.data_tools.backfill.templates import TemplateTransform
 from trizone.data_tools.backfill.undo import BackfillUndo, UndoOptions
 from trizone.dynamo.values import AttributeValue
 from trizone.errors import CommandError
-from trizone.toolkit.client import connect
+from trizone.toolkit.client import routers_of
 from trizone.toolkit.client.endpoint_client import EndpointClient
 from trizone.toolkit.client.identity import Identity, identity_for
 from trizone.toolkit.client.target import Endpoint, locate
@@ -145,7 +145,7 @@ def _access(arguments: argparse.Namespace) -> tuple[Endpoint, Identity, dict[str
         raise CommandError("--aws and --profile only choose credentials; name the endpoint with --endpoint.")
     else:
         # Probe without the user's session token. `identity_for` decides below whether this endpoint may see it.
-        cluster = connect(target, {"AWS_SESSION_TOKEN": ""})
+        cluster = routers_of(target, {"AWS_SESSION_TOKEN": ""})
         endpoint = cluster.endpoint()
         variables = dict(cluster.router.variables)
     region = arguments.region or variables.get("AWS_REGION")

@@ -12,6 +12,7 @@ SEGMENTS_MAX = 256
 def add_backfill_commands(table: Parser) -> None:
     """Add `backfill` and `undo-backfill` to `trizone table`."""
     command = table.add_subcommand("backfill", "change the items of a table while its application runs", _backfill)
+    command.set_defaults(runs_user_code=True)
     add = command.add_argument
     add("table", metavar="TABLE", help="the table's name")
     change = command.add_mutually_exclusive_group()

@@ -5,8 +5,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from trizone.toolkit.client import client_for
-from trizone.toolkit.client.target import Endpoint, add_target
+from trizone.toolkit.client import routers_of
+from trizone.toolkit.client.target import Endpoint, add_target, locate
 from trizone.toolkit.terminal.progress import print_progress
 
 if TYPE_CHECKING:
@@ -33,7 +33,7 @@ def destination_for(
         announce(named)
         if not arguments.write_to_aws:
             check_not_aws(named)
-    cluster = client_for(arguments)
+    cluster = routers_of(locate(arguments))
     if not named:
         announce(cluster.endpoint())
     with cluster.api() as client:

@@ -4,9 +4,10 @@ import argparse
 from pathlib import Path
 from typing import Final
 
-from trizone.cli.first_region import client_of_first_region
+from trizone.cli.first_region import first_region
 from trizone.cli.table.destination import add_destination, destination_for
 from trizone.data_tools.loading.flags import add_import_flags, options_from
+from trizone.toolkit.client import routers_of
 from trizone.toolkit.client.target import add_target, parse_endpoint
 from trizone.toolkit.terminal.arguments import Parser, folder_path
 from trizone.toolkit.terminal.progress import ProgressEvent, print_progress
@@ -44,7 +45,7 @@ def _export(arguments: argparse.Namespace) -> None:
     from trizone.data_tools.loading.exporting import export_table
 
     export_format: Final = "ION" if arguments.format == "ion" else "DYNAMODB_JSON"
-    with client_of_first_region(arguments).api(any_server=True) as client:
+    with routers_of(first_region(arguments)).api(any_server=True) as client:
         result = export_table(client, arguments.name, arguments.folder, export_format, print_progress)
     print(printable(f"Exported {counted(result.items, 'item')} of {result.table} to {result.folder}"))
 

@@ -9,18 +9,19 @@ import json
 import time
 from typing import Any
 
-from trizone.cli.first_region import client_of_first_region
+from trizone.cli.first_region import first_region
 from trizone.dynamo.errors import suppress_api_errors
 from trizone.errors import CommandError
 from trizone.testing.handlers.attachment import function_of, table_of
-from trizone.toolkit.client import client_for
+from trizone.toolkit.client import routers_of
 from trizone.toolkit.client.mappings import MappingClient
+from trizone.toolkit.client.target import locate
 from trizone.toolkit.terminal.tables import RED, YELLOW, Styled, print_table
 
 
 def list_mappings(arguments: argparse.Namespace) -> None:
     """Print all mappings. With --json, each has Lambda's members and those of its status."""
-    with client_of_first_region(arguments).api() as router:
+    with routers_of(first_region(arguments)).api() as router:
         client = MappingClient(router)
         found = []
         for mapping in _selected(client):
@@ -35,7 +36,7 @@ def list_mappings(arguments: argparse.Namespace) -> None:
 
 def list_failures(arguments: argparse.Namespace) -> None:
     """Print the records that mappings have dropped. With --json, they are as Lambda sends them to a destination."""
-    with client_of_first_region(arguments).api() as router:
+    with routers_of(first_region(arguments)).api() as router:
         client = MappingClient(router)
         mappings = _selected(client, arguments.name, arguments.function)
         found = [(mapping, failure) for mapping in mappings for failure in client.failures(mapping["UUID"])]
@@ -49,7 +50,7 @@ def list_failures(arguments: argparse.Namespace) -> None:
 
 def delete_mapping(arguments: argparse.Namespace) -> None:
     """Delete the one mapping that the options name."""
-    with client_for(arguments).api() as router:
+    with routers_of(locate(arguments)).api() as router:
         client = MappingClient(router)
         found = _selected(client, arguments.name, arguments.function)
         mapping, *others = found

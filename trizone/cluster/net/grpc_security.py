@@ -8,8 +8,7 @@ TLS, a certificate names the process's *role*, such as router, which decides wha
 
 import logging
 import os
-from collections.abc import Callable, Iterable
-from dataclasses import dataclass
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, unquote
 
@@ -20,8 +19,8 @@ import grpc
 from grpc import aio
 
 from trizone.cluster.net.transport import CallingOperator
-from trizone.cluster.security.access import PROOF_KEY, REGIONS, may_call, proof, proves, roles_named, server_name
-from trizone.cluster.settings import ReplicatorSettings, Settings
+from trizone.cluster.security.access import PROOF_KEY, may_call, proof, proves, roles_named, server_name
+from trizone.cluster.security.own_credentials import Security
 
 if TYPE_CHECKING:
     from trizone.cluster.security.tls import Material, TlsCredentials
@@ -33,34 +32,6 @@ LOGIN_KEY = "trizone-login"
 
 _SILENT = "it is unreachable, hangs, or closes the connection"
 _log = logging.getLogger(__name__)
-
-
-@dataclass(frozen=True)
-class Security:
-    """A process's credentials, and those that it requires of callers. If empty, it accepts every caller.
-
-    `login` is USER@HOST in an operator's command.
-    """
-
-    join_token: str = ""
-    credentials: TlsCredentials | None = None
-    regions_token: str = ""
-    login: str = ""
-
-    def token_for(self, method: str) -> str:
-        """The secret that a call of the method proves; empty for none."""
-        return self.regions_token or self.join_token if method.startswith(REGIONS) else self.join_token
-
-
-def security_of(settings: Settings, role: str, wall: Callable[[], float]) -> Security:
-    """The configured security for a process of this role. `wall` returns Unix time. Raises TlsError."""
-    regions_token = settings.regions_token if isinstance(settings, ReplicatorSettings) else ""
-    if not settings.tls_certificate:
-        return Security(settings.join_token, regions_token=regions_token)
-    from trizone.cluster.security.tls import TlsCredentials, TlsFiles  # a slow and large import
-
-    files = TlsFiles(settings.tls_certificate, settings.tls_key, settings.tls_authorities)
-    return Security(settings.join_token, TlsCredentials(files, role, settings.cluster_id, wall), regions_token)
 
 
 def server_credentials(credentials: TlsCredentials) -> grpc.ServerCredentials:

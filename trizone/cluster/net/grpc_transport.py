@@ -18,7 +18,6 @@ from weakref import WeakSet
 from trizone.cluster.net.grpc_security import (
     CallerCredentials,
     Gate,
-    Security,
     connection_problem,
     operator_of,
     secure_channel,
@@ -47,6 +46,7 @@ from trizone.cluster.net.transport import (
     calling_operator,
 )
 from trizone.cluster.runtime.tasks import Tasks
+from trizone.cluster.security.own_credentials import Security
 from trizone.cluster.system.sockets import has_abstract_sockets
 
 MESSAGE_BYTES_MAX = 64 << 20

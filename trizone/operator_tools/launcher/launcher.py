@@ -57,10 +57,16 @@ from trizone.operator_tools.launcher.options import UpOptions, check_options
 from trizone.operator_tools.launcher.readiness import wait_for_roll_call, wait_until_ready, wait_until_served
 from trizone.operator_tools.launcher.supervisor import Child, Command, on_signals
 from trizone.operator_tools.launcher.tls import make_certificates, with_certificates
-from trizone.toolkit.client.operator_access import FOLDER
 from trizone.toolkit.local import ports
-from trizone.toolkit.local.data_directory import ClusterFile, DataDirectory, ProcessRecord, RunFile, hide_from_git
-from trizone.toolkit.local.discovery import announced
+from trizone.toolkit.local.announcing import announced
+from trizone.toolkit.local.data_directory import (
+    CERTIFICATES_FOLDER,
+    ClusterFile,
+    DataDirectory,
+    ProcessRecord,
+    RunFile,
+    hide_from_git,
+)
 from trizone.toolkit.local.parent import import_path
 from trizone.toolkit.local.temporary import temporary_folder
 from trizone.toolkit.terminal.text import command_line
@@ -211,7 +217,7 @@ class Launcher:
             self._console = ConsoleListener(options.console_port, port, enforces=self._enforces_auth, host=host)
             settings.setdefault("console_url", self._console.url)
         self._members = [with_settings(member, settings) for member in self._members]
-        self._certificates = directory.path / FOLDER if cluster.tls else None
+        self._certificates = directory.path / CERTIFICATES_FOLDER if cluster.tls else None
         if self._certificates is not None:
             make_certificates(self._certificates, cluster.cluster_id, options.host)
             self._members = [with_certificates(member, self._certificates) for member in self._members]

@@ -9,7 +9,7 @@ from trizone.cluster.settings import StorageNodeSettings
 from trizone.cluster.wire import common_pb2
 from trizone.operator_tools.launcher.composition import ProcessSpec
 from trizone.storagenode.core.identity import FILE_NAME, Identity
-from trizone.toolkit.client.cluster_client import survey_as_operator
+from trizone.toolkit.client.direct_status import survey_as_operator
 
 
 async def removed_nodes(members: Sequence[ProcessSpec]) -> list[StorageNodeSettings]:

@@ -7,7 +7,8 @@ Invariants:
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from copy import replace
+from dataclasses import dataclass
 from typing import Final, Literal
 
 from trizone.cluster.catalog.splits import INTERNAL_NAME

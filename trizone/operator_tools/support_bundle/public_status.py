@@ -1,11 +1,11 @@
 """Removes from a cluster's status all that can hold an item's key or value, for a support bundle. Pure."""
 
 import re
-from dataclasses import fields, replace
 from datetime import UTC, datetime
 from typing import Final
 
 import msgspec
+from msgspec.structs import asdict, replace
 
 from trizone.cluster.catalog.jobs import Job
 from trizone.cluster.shown_settings import HIDDEN
@@ -20,7 +20,7 @@ _DATA: Final = re.compile(r"""\bb'(?:[^'\\]|\\.)*'|\bb"(?:[^"\\]|\\.)*"|\b[0-9a-
 
 def public_status(status: Status) -> dict[str, object]:
     """Return the members of status.json."""
-    members = {field.name: getattr(status, field.name) for field in fields(status) if field.name != "events"}
+    members = {name: value for name, value in asdict(status).items() if name != "events"}
     return members | {
         "partitions": [_partition(each) for each in status.partitions],
         "sealed_partitions": [_partition(each) for each in status.sealed_partitions],

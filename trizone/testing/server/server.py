@@ -29,8 +29,8 @@ from trizone.operator_tools.launcher.supervisor import Child, on_signals
 from trizone.testing.server.front import NOBODY, Front
 from trizone.testing.server.options import ServerOptions
 from trizone.toolkit.local import ports
+from trizone.toolkit.local.announcing import announced
 from trizone.toolkit.local.data_directory import ClusterFile, DataDirectory, RunFile
-from trizone.toolkit.local.discovery import announced
 from trizone.toolkit.local.parent import import_path
 from trizone.toolkit.local.temporary import temporary_folder
 

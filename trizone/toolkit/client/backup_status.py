@@ -1,24 +1,23 @@
 """What `trizone status` says about scheduled cluster backups, and about the quota of all backups. No I/O."""
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
 from typing import Final
+
+import msgspec
 
 from trizone.cluster.wire import admin_pb2
 
 QUOTA_WARNING: Final = 0.75
 
 
-@dataclass(frozen=True)
-class BackupAge:
+class BackupAge(msgspec.Struct, frozen=True):
     """The age of the oldest table's scheduled backup, or of a schedule that has none. A limit of 0 stands for none."""
 
     age_seconds: float
     max_age_seconds: float
 
 
-@dataclass(frozen=True)
-class PartialBackup:
+class PartialBackup(msgspec.Struct, frozen=True):
     """The newest scheduled backup, how many `tables` it lacks, and the age of the oldest ones' last good backups."""
 
     age_seconds: float
@@ -26,8 +25,7 @@ class PartialBackup:
     table_age_seconds: dict[str, float]
 
 
-@dataclass(frozen=True)
-class BackupQuota:
+class BackupQuota(msgspec.Struct, frozen=True):
     """What the records of all backups take of the catalog, and may take."""
 
     used_bytes: int

@@ -1,8 +1,9 @@
 """Describes the certificates whose renewal is due, for the status. No I/O."""
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
 from typing import Final
+
+import msgspec
 
 from trizone.cluster.clients.survey import Survey
 from trizone.cluster.security.expiry import describe_expiry
@@ -12,8 +13,7 @@ from trizone.cluster.wire.common_pb2 import ExpiringCertificate
 PROCESSES_NAMED: Final = 3
 
 
-@dataclass(frozen=True, order=True)
-class CertificateWarning:
+class CertificateWarning(msgspec.Struct, frozen=True, order=True):
     """A certificate that a process uses, and that is near or past its end. `expires` is a Unix time."""
 
     expires: float

@@ -5,8 +5,9 @@ data by its age, because a wrong clock could delete it early. `trizone status` s
 """
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
 from typing import Final, Literal
+
+import msgspec
 
 from trizone.cluster.timekeeping.agreement import TOLERANCE_S
 from trizone.cluster.timekeeping.reporting import deletions_wait, knows_offset
@@ -15,8 +16,7 @@ from trizone.cluster.wire import node_pb2
 PROCESSES_NAMED: Final = 5
 
 
-@dataclass(frozen=True)
-class ClockProblem:
+class ClockProblem(msgspec.Struct, frozen=True):
     """A process whose clock is wrong, or whose deletions wait for an agreement on the time.
 
     `offset_seconds` is how far its clock is ahead of the region's time. In the state "unknown" there is no such time,

@@ -1,7 +1,8 @@
 """Derives the state of encryption at rest from the answers of a cluster's processes. No I/O."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+
+import msgspec
 
 from trizone.cluster.catalog.splits import INTERNAL_NAME
 from trizone.cluster.encryption.key_hiding import KeyHiding
@@ -10,8 +11,7 @@ from trizone.cluster.wire import admin_pb2, node_pb2
 from trizone.dynamo.table import Table
 
 
-@dataclass(frozen=True)
-class EncryptionStatus:
+class EncryptionStatus(msgspec.Struct, frozen=True):
     """The state of encryption at rest.
 
     `plain_nodes` hold unencrypted data, and `silent_nodes`, which include auto-admins, may. `locked` says, by table,

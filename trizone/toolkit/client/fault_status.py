@@ -1,9 +1,10 @@
 """Describes the injected faults for the status, and finds those that explain a missing node. No I/O."""
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
 from math import ceil
 from typing import Final
+
+import msgspec
 
 from trizone.cluster.wire import admin_pb2
 
@@ -11,8 +12,7 @@ _NODE_KINDS: Final = ("kill", "freeze", "restart")
 _ZONE_KIND: Final = "cut-zone"
 
 
-@dataclass(frozen=True)
-class InjectedFault:
+class InjectedFault(msgspec.Struct, frozen=True):
     """An active fault. `target` is its node, zone, process or table, if any. Without `seconds_left` it has no end."""
 
     id: int

@@ -8,8 +8,10 @@ import re
 import shlex
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
 from typing import Final, Literal
+
+import msgspec
+from msgspec.structs import replace
 
 from trizone.cluster.catalog.splits import INTERNAL_NAME
 from trizone.cluster.encryption import key_hiding
@@ -44,8 +46,7 @@ _TABLE_STATES: Final[dict[str, tuple[Severity, str, str]]] = {
 """By a partition's state: the severity, the verb of the text, and the remedy."""
 
 
-@dataclass(frozen=True)
-class StatusFinding:
+class StatusFinding(msgspec.Struct, frozen=True):
     """One thing that an operator should know. `subject` is a table, a process or a part of the cluster.
 
     `state` sums it up in a word or two, where there is a more telling one than the severity.

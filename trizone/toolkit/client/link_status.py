@@ -1,7 +1,8 @@
 """Lists the links between regions that are not intact, for `trizone status` and the console."""
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+
+import msgspec
 
 from trizone.cluster.catalog.copied_files import copy_explanation, is_copied
 from trizone.cluster.catalog.records import Records
@@ -10,8 +11,7 @@ from trizone.dynamo.regions import receiving_regions
 from trizone.dynamo.table import Table
 
 
-@dataclass(frozen=True, slots=True)
-class TroubledLink:
+class TroubledLink(msgspec.Struct, frozen=True):
     """A table's link to another region. `state` is "broken", "refilling", "held" or "dissolved".
 
     It is "unconfirmed" if the table's files are a copy, and no other region has checked them.

@@ -1,9 +1,10 @@
 """Lists the replicas and leaders that are moving to another node, each with its reason. No I/O."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from math import ceil
 from types import MappingProxyType
+
+import msgspec
 
 from trizone.cluster.catalog.partition_record import MoveReason
 from trizone.cluster.catalog.splits import INTERNAL_NAME
@@ -25,8 +26,7 @@ _EXPLANATIONS: Mapping[str, str] = {
 }
 
 
-@dataclass(frozen=True)
-class MoveStatus:
+class MoveStatus(msgspec.Struct, frozen=True):
     """A move under way. `kind` is replica or leader, and `source` and `target` are the names of nodes.
 
     The last four members describe the download of a replica's snapshot. They are None while none runs, or if unknown.

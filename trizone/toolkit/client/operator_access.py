@@ -1,6 +1,4 @@
-"""Reads a cluster's settings and authenticates to its processes, with the operator's certificate if the cluster uses
-TLS.
-"""
+"""Authenticates to a cluster's processes, with the operator's certificate if the cluster uses TLS."""
 
 import asyncio
 import dataclasses
@@ -8,27 +6,23 @@ import getpass
 import os
 import socket
 import time
-from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
-from contextlib import asynccontextmanager, contextmanager, suppress
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
 from trizone.cluster.catalog.topology import Topology
-from trizone.cluster.configuration import read_closest_settings
 from trizone.cluster.identity.checked_transport import CheckedTransport
-from trizone.cluster.net.grpc_security import Security, security_of
-from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.net.transport import Transport
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.security.access import OPERATOR, ROUTER
+from trizone.cluster.security.own_credentials import Security, security_of
 from trizone.cluster.settings import RouterSettings, Settings, SettingsError
-from trizone.errors import CommandError, SetupError, UnreachableError
+from trizone.errors import SetupError
+from trizone.toolkit.client.located_cluster import as_client_errors
 from trizone.toolkit.terminal.text import command_line
-
-FOLDER = "certs"
-"""Where `trizone up --tls` keeps certificates in the data directory."""
 
 
 def certificate_settings(folder: Path, role: str) -> dict[str, str]:
@@ -89,6 +83,8 @@ def _login() -> str:
 @asynccontextmanager
 async def operator_transport(settings: Settings, security: Security | None = None) -> AsyncIterator[Transport]:
     """Yield a gRPC transport that authenticates as the operator or with `security`, and close it afterwards."""
+    from trizone.cluster.net.grpc_transport import GrpcTransport  # a command that a router relays never needs gRPC
+
     loop = asyncio.get_running_loop()
     loop.set_exception_handler(loop.get_exception_handler() or _ignore_late_grpc_events)
     transport: Transport = GrpcTransport(security or operator_security(settings), timer_scale=settings.timer_scale)
@@ -109,27 +105,3 @@ def _ignore_late_grpc_events(loop: asyncio.AbstractEventLoop, context: dict[str,
     is_of_grpc = "PollerCompletionQueue" in repr(context.get("handle"))
     if not (is_of_grpc and isinstance(context.get("exception"), RuntimeError)):
         loop.default_exception_handler(context)
-
-
-def settings_in[Kind: Settings](
-    paths: Sequence[str], kinds: Sequence[type[Kind]], variables: Mapping[str, str] | None = None
-) -> Kind:
-    """Read settings files, as the one of `kinds` that fits them best. Raises SetupError.
-
-    `variables`, or the environment if they are None, also supply settings.
-    """
-    with as_client_errors():
-        return read_closest_settings(kinds, paths, os.environ if variables is None else variables)
-
-
-@contextmanager
-def as_client_errors() -> Iterator[None]:
-    """Turn the errors of settings and data directories into ClientErrors."""
-    try:
-        yield
-    except SettingsError as error:
-        raise SetupError(str(error)) from None
-    except CommandError as error:
-        if error.code == 1:  # the exit code of a failure at run time, such as a stopped cluster
-            raise UnreachableError(str(error)) from None
-        raise SetupError(str(error)) from None

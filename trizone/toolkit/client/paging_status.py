@@ -5,8 +5,9 @@ this is a note, which `trizone status --check` passes over.
 """
 
 from collections.abc import Iterable
-from dataclasses import dataclass
 from typing import Final
+
+import msgspec
 
 from trizone.cluster.wire import node_pb2
 
@@ -17,8 +18,7 @@ REMEDY: Final = (
 )
 
 
-@dataclass(frozen=True)
-class NoPrefetch:
+class NoPrefetch(msgspec.Struct, frozen=True):
     """The nodes whose filter of system calls keeps them from fetching pages ahead."""
 
     nodes: tuple[str, ...]

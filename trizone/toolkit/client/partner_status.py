@@ -5,8 +5,9 @@
 
 from collections import defaultdict
 from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from typing import Final, Literal
+
+import msgspec
 
 from trizone.cluster.catalog.splits import INTERNAL_NAME
 from trizone.cluster.clients.accepted_loss import COMMAND
@@ -18,8 +19,7 @@ type WaitState = Literal["absent", "no majority", "running"]
 NAMES_SHOWN: Final = 8
 
 
-@dataclass(frozen=True)
-class PartnerWait:
+class PartnerWait(msgspec.Struct, frozen=True):
     """A storage node or member of auto-admin that waits without a time limit. `awaited` names those that it waits for.
 
     With the `state` "absent" they do not answer, and the others could go on without them. With "no majority" too few

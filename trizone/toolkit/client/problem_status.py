@@ -2,7 +2,8 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+
+import msgspec
 
 from trizone.cluster.catalog.splits import DELETED_MARK
 from trizone.cluster.replica_problems import REMEDIES, ReplicaProblem, error_detail
@@ -11,8 +12,7 @@ from trizone.dynamo.table import decode_table
 from trizone.toolkit.local.data_directory import ProcessRecord
 
 
-@dataclass(frozen=True)
-class NodeProblem:
+class NodeProblem(msgspec.Struct, frozen=True):
     """A process that has stopped, or some of a node's replicas that do not work for the same reason."""
 
     node: str

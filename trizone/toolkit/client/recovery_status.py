@@ -1,14 +1,14 @@
 """What `trizone status` says about a forced recovery: that one runs, or that one may be needed. No I/O."""
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+
+import msgspec
 
 from trizone.cluster.catalog.records import Records
 from trizone.cluster.catalog.recoveries import LAST, RECOVERIES
 
 
-@dataclass(frozen=True)
-class RecoveryStatus:
+class RecoveryStatus(msgspec.Struct, frozen=True):
     """A recovery that has not ended. `started` is in Unix seconds, and `waiting` says what it waits for."""
 
     number: int

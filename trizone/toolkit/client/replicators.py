@@ -20,7 +20,8 @@ from trizone.cluster.wire.regions_pb2 import (
     StatusRequest,
 )
 from trizone.errors import SetupError, UnreachableError
-from trizone.toolkit.client.operator_access import as_client_errors, operator_transport, settings_in
+from trizone.toolkit.client.located_cluster import as_client_errors, settings_in
+from trizone.toolkit.client.operator_access import operator_transport
 from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.client.target import SettingsFiles
 from trizone.toolkit.local.data_directory import DataDirectory, known_replicators

@@ -1,8 +1,9 @@
 """Lists the tables whose requests keep failing through the cluster's own fault, as the routers report them. No I/O."""
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
 from typing import Final
+
+import msgspec
 
 from trizone.cluster.timekeeping.reporting import process_name
 from trizone.cluster.wire import common_pb2
@@ -11,8 +12,7 @@ NAMED_MAX: Final = 10
 REMEDY: Final = "trizone requests shows each failed request, with its error and its attempts."
 
 
-@dataclass(frozen=True)
-class FailingRequests:
+class FailingRequests(msgspec.Struct, frozen=True):
     """So many `failed` of the `requests` that a router has answered in the last `seconds`.
 
     `table` is empty for all tables together. `nodes` has the number of failures by the node that was asked last.

@@ -1,8 +1,9 @@
 """Finds the storage nodes that are about to lose their room to recover, and the tables that fill them. No I/O."""
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
 from typing import Final
+
+import msgspec
 
 from trizone.cluster.wire import node_pb2
 from trizone.dynamo.table import Table
@@ -15,8 +16,7 @@ TABLE_REMEDY: Final = (
 )
 
 
-@dataclass(frozen=True)
-class CrowdedNode:
+class CrowdedNode(msgspec.Struct, frozen=True):
     """A node that should have `needed_bytes` free beyond its last reserve, and the `tables` that fill its disk."""
 
     node: str

@@ -5,13 +5,12 @@ import http.client
 import re
 import ssl
 from collections.abc import Mapping
-from typing import Any, Final, get_type_hints
+from typing import TYPE_CHECKING, Any, Final, get_type_hints
 
 import msgspec
 
 from trizone.api.http.messages import CLUSTER_HEADER, HEALTH_HEADER, cluster_tag
-from trizone.cluster.clients.commands import PATH as COMMANDS_PATH
-from trizone.cluster.clients.commands import AdminCommand
+from trizone.cluster.clients.command_route import PATH as COMMANDS_PATH
 from trizone.cluster.faults.model import PATH as FAULTS_PATH
 from trizone.cluster.faults.model import FaultError, FaultStatus, fault_from
 from trizone.cluster.monitoring.hot_keys import PATH as HOT_KEYS_PATH
@@ -24,6 +23,9 @@ from trizone.toolkit.client.dynamo_client import DynamoClient
 from trizone.toolkit.client.server_routes import CLOCK_PATH, RESET_PATH
 from trizone.toolkit.client.target import Endpoint
 from trizone.toolkit.terminal.text import printable
+
+if TYPE_CHECKING:
+    from trizone.cluster.clients.commands import AdminCommand
 
 TIMEOUT_S: Final = 15.0
 COMMAND_TIMEOUT_S: Final = 120.0

@@ -5,10 +5,11 @@ node keeps its work, because other zones are slow too. `trizone status` shows bo
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from itertools import islice
 from types import MappingProxyType
 from typing import Final
+
+import msgspec
 
 from trizone.cluster.impairments import REMEDIES, SHORTAGE_REMEDIES, Impairment, Shortage
 from trizone.cluster.net.link_quality import LinkFault
@@ -27,8 +28,7 @@ _FAULT_TEXTS: Final[dict[str, str]] = {
 REFUSED_REMEDY: Final = "Some processes refuse each other, which can cause this. Look at that first."
 
 
-@dataclass(frozen=True)
-class ImpairedNode:
+class ImpairedNode(msgspec.Struct, frozen=True):
     """An impaired node. With `probation_seconds`, it has recovered and gets work again after that time."""
 
     node: str
@@ -38,8 +38,7 @@ class ImpairedNode:
     remedy: str
 
 
-@dataclass(frozen=True)
-class NodeShortage:
+class NodeShortage(msgspec.Struct, frozen=True):
     """A node that is limited by its `memory` or its `cpu`."""
 
     node: str
@@ -48,8 +47,7 @@ class NodeShortage:
     remedy: str
 
 
-@dataclass(frozen=True)
-class BrokenLink:
+class BrokenLink(msgspec.Struct, frozen=True):
     """The process `source` has no usable link to the running process `target`. Requests go through the node `relay`.
 
     `fault` is "silent" for a link that passes nothing, and otherwise "narrow" or "lossy".

@@ -7,8 +7,10 @@ no items. Start reading at `status_of`.
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
 from typing import Any
+
+import msgspec
+from msgspec.structs import replace
 
 from trizone.cluster.catalog.acknowledgements import ACKNOWLEDGED, EVENTS, kind_of
 from trizone.cluster.catalog.convert import partition_from_wire, record_from_wire
@@ -67,8 +69,7 @@ REPLICAS = 3
 FINDINGS_NAMED = 3
 
 
-@dataclass(frozen=True)
-class ReplicaStatus:
+class ReplicaStatus(msgspec.Struct, frozen=True):
     """One replica; `role` is "unknown" and the positions None while its node does not answer."""
 
     node: str
@@ -78,8 +79,7 @@ class ReplicaStatus:
     applied: int | None
 
 
-@dataclass(frozen=True)
-class PartitionStatus:
+class PartitionStatus(msgspec.Struct, frozen=True):
     """One partition. `range` is its first and last hash in hexadecimal; `leader` the node's name, if one leads.
 
     `state` is ok, rebuilding (its membership is changing) or degraded (a full replica does not respond or work, there
@@ -112,8 +112,7 @@ class PartitionStatus:
         return self.table.partition("/")[0]
 
 
-@dataclass(frozen=True)
-class TableStatus:
+class TableStatus(msgspec.Struct, frozen=True):
     """One table. `key` has the types of its key attributes. The counts are None while a partition does not report."""
 
     name: str
@@ -126,8 +125,7 @@ class TableStatus:
     """off, encrypting, values-only, unconfirmed, on or locked (encryption_status.py)."""
 
 
-@dataclass(frozen=True)
-class AutoAdminStatus:
+class AutoAdminStatus(msgspec.Struct, frozen=True):
     """One member of auto-admin. `role`: leader, follower or candidate; learner while it does not vote, waiting while it
     has not found the others, unknown while it does not answer."""
 
@@ -138,8 +136,7 @@ class AutoAdminStatus:
     applied: int | None
 
 
-@dataclass(frozen=True)
-class ArchiveStatus:
+class ArchiveStatus(msgspec.Struct, frozen=True):
     """The cluster's part of the archive. `tables` counts those whose changes it follows."""
 
     location: str
@@ -153,8 +150,7 @@ class ArchiveStatus:
     broken_windows: tuple[BrokenWindow, ...] = ()
 
 
-@dataclass(frozen=True)
-class PastEvent:
+class PastEvent(msgspec.Struct, frozen=True):
     """One of the archive's problems that is over, and so can be acknowledged. `text` is that of the problem."""
 
     id: str
@@ -163,8 +159,7 @@ class PastEvent:
     is_acknowledged: bool
 
 
-@dataclass(frozen=True)
-class Status:
+class Status(msgspec.Struct, frozen=True):
     """What `trizone status` prints."""
 
     endpoint: str
@@ -176,10 +171,10 @@ class Status:
     tables: tuple[TableStatus, ...] = ()
     silent: frozenset[str] = frozenset()
     """Addresses of the auto-admins and storage nodes that did not answer."""
-    survivors: Mapping[int, tuple[str, ...]] = field(default_factory=dict)
+    survivors: Mapping[int, tuple[str, ...]] = {}
     """For each partition that has lost its majority, the nodes that answer and hold its items."""
     sealed_partitions: tuple[PartitionStatus, ...] = ()
-    jobs: Mapping[str, Job] = field(default_factory=dict)
+    jobs: Mapping[str, Job] = {}
     archive: ArchiveStatus | None = None
     """None while it is unused, or auto-admin has no leader."""
     encryption: EncryptionStatus | None = None
@@ -198,7 +193,7 @@ class Status:
     clocks: tuple[ClockProblem, ...] = ()
     impaired: tuple[ImpairedNode, ...] = ()
     broken_links: tuple[BrokenLink, ...] = ()
-    slow_nodes: Mapping[str, str] = field(default_factory=dict)
+    slow_nodes: Mapping[str, str] = {}
     """The measurement of each node that is slow without being impaired for it."""
     refusals: tuple[str, ...] = ()
     """Which processes refuse each other's calls, why, and the remedy."""

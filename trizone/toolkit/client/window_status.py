@@ -1,9 +1,10 @@
 """What `trizone status` says about recovery windows with gaps. The API shows only their newest period. No I/O."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 from itertools import batched
 from typing import Final
+
+import msgspec
 
 from trizone.cluster.archive.periods import exact_time
 from trizone.cluster.wire import admin_pb2
@@ -11,16 +12,14 @@ from trizone.cluster.wire import admin_pb2
 WINDOWS_NAMED: Final = 5
 
 
-@dataclass(frozen=True)
-class RestorablePeriod:
+class RestorablePeriod(msgspec.Struct, frozen=True):
     """The first and last time of an unbroken period, in Unix seconds."""
 
     first: float
     last: float
 
 
-@dataclass(frozen=True)
-class BrokenWindow:
+class BrokenWindow(msgspec.Struct, frozen=True):
     """A table's restorable periods, oldest first. Unless it `is_interrupted`, the last one still grows."""
 
     table: str

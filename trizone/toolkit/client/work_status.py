@@ -1,7 +1,8 @@
 """Lists the running jobs, backups and snapshots, each with its progress and remaining time. No I/O."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+
+import msgspec
 
 from trizone.cluster.catalog.jobs import Job
 from trizone.cluster.forecast import outlook
@@ -10,8 +11,7 @@ from trizone.cluster.wire import admin_pb2
 WORK_NAMED = 10
 
 
-@dataclass(frozen=True)
-class WorkStatus:
+class WorkStatus(msgspec.Struct, frozen=True):
     """A job, backup or snapshot. `progress` goes from 0 to 1, and `stalled_seconds` is 0 while it moves."""
 
     id: str

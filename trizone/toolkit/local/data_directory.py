@@ -29,6 +29,8 @@ from trizone.errors import CommandError, NoClusterError, explaining_os_errors
 FORMAT = 1
 REGIONS_FILE = "regions.json"
 REGIONS_FORMAT = 1
+CERTIFICATES_FOLDER = "certs"
+"""Where `trizone up --tls` keeps certificates in the data directory."""
 OWN_NAMES = {"lock", "config", "logs", "archive"}
 """The entries that a first start creates before it writes cluster.json, and the one that users may fill first."""
 LOCK_TIMEOUT_S = 3.0

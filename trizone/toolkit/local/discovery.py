@@ -4,28 +4,28 @@ The launcher listens on a Unix socket named after that address. Like the port, t
 dies, so it is never stale. Both ends talk only to their own user.
 
 To be listed, the launcher also holds a *claim*: a folder that stays locked while its owner lives. The claim names
-the launcher's process, so `trizone stop` needs neither the data directory nor an answer.
+the launcher's process, so `trizone stop` needs neither the data directory nor an answer. The launcher's side is in
+`announcing.py`.
 """
 
-import asyncio
 import contextlib
 import ipaddress
 import os
 import socket
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
 from trizone.cluster.system import claims, processes
-from trizone.cluster.system.sockets import address_of, is_own_user, listening, peer_process
+from trizone.cluster.system.sockets import address_of, is_own_user, peer_process
 from trizone.toolkit.local.ports import ALL_ADDRESSES
 
 TIMEOUT_S = 5.0
-_LINK = "cluster"
+LINK = "cluster"
 """A symbolic link in the claim's folder. Its target is no path, but the text "PORT HOST DATA"."""
-_LAUNCHER_LINK = "launcher"
+LAUNCHER_LINK = "launcher"
 """Another such link, with the text "PID PORT HOST FOLDER", which has the real path of DATA."""
-_REGIONS_LINK = "regions"
+REGIONS_LINK = "regions"
 """The same for the folder that holds all regions, if DATA is a region's."""
 
 
@@ -46,43 +46,14 @@ class _Launcher(NamedTuple):
     folder: str
 
 
-def _name(host: str, port: int) -> str:
+def socket_name(host: str, port: int) -> str:
+    """Return the name of the Unix socket of the launcher that serves this address."""
     return f"trizone-up/{host}:{port}"
-
-
-@contextlib.asynccontextmanager
-async def announced(host: str, port: int, data: Path, *, is_region: bool = False) -> AsyncIterator[None]:
-    """Let this module's functions find `data` and this process while the block runs.
-
-    With `is_region`, `data` is one region's subfolder of the data directory.
-    """
-
-    def answer(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        if is_own_user(writer.get_extra_info("socket")):
-            writer.write(os.fsencode(data))
-        writer.close()
-
-    with contextlib.ExitStack() as stack:
-        with contextlib.suppress(OSError):  # commands still find the cluster with --data
-            bound = stack.enter_context(listening(_name(host, port)))
-            server = await asyncio.start_unix_server(answer, sock=bound)
-            stack.callback(server.close)
-            folder = stack.enter_context(claims.claimed(f"{_name(host, port)}/{data}"))
-            (folder / _LINK).symlink_to(f"{port} {host} {data}")
-            processes.declare_open(folder)
-            (folder / _LAUNCHER_LINK).symlink_to(_launcher_text(host, port, data))
-            if is_region:
-                (folder / _REGIONS_LINK).symlink_to(_launcher_text(host, port, data.parent))
-        yield
-
-
-def _launcher_text(host: str, port: int, folder: Path) -> str:
-    return f"{os.getpid()} {port} {host} {os.path.realpath(folder)}"
 
 
 def running_clusters() -> list[RunningCluster]:
     """List this user's clusters on this machine, by port."""
-    records = (link.split(" ", 2) for link in claims.links_named(_LINK))
+    records = (link.split(" ", 2) for link in claims.links_named(LINK))
     return sorted(RunningCluster(int(port), host, data) for port, host, data in records)
 
 
@@ -101,7 +72,7 @@ def launchers_at(host: str, port: int) -> set[int]:
         # The kernel completes the connection by itself. Another network namespace may have the same address.
         with contextlib.suppress(OSError), _connected(served, port) as connection:
             peer = peer_process(connection)
-            pids = {each.pid for each in _launchers(_LAUNCHER_LINK) if (each.host, each.port) == (served, port)}
+            pids = {each.pid for each in _launchers(LAUNCHER_LINK) if (each.host, each.port) == (served, port)}
             return pids if peer is None else pids & {peer}
     return set()
 
@@ -109,7 +80,7 @@ def launchers_at(host: str, port: int) -> set[int]:
 def launchers_started_in(data: Path) -> set[int]:
     """Return the process ids of this user's launchers that were started with this folder, even if it is gone."""
     folder = os.path.realpath(data)
-    return {each.pid for link in (_LAUNCHER_LINK, _REGIONS_LINK) for each in _launchers(link) if each.folder == folder}
+    return {each.pid for link in (LAUNCHER_LINK, REGIONS_LINK) for each in _launchers(link) if each.folder == folder}
 
 
 def _launchers(link: str) -> Iterator[_Launcher]:
@@ -137,5 +108,5 @@ def _connected(host: str, port: int) -> Iterator[socket.socket]:
     """Connect to the Unix socket of the launcher that listens at this address. Raises OSError."""
     with socket.socket(socket.AF_UNIX) as connection:
         connection.settimeout(TIMEOUT_S)
-        connection.connect(address_of(_name(host, port)))
+        connection.connect(address_of(socket_name(host, port)))
         yield connection

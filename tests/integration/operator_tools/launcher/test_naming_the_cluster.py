@@ -61,7 +61,7 @@ def trizone(capsys, monkeypatch):
 def options_of(way, cluster, monkeypatch):
     if way == "remote":
         monkeypatch.setattr("trizone.toolkit.local.discovery.find_directory", lambda *_: None)
-        monkeypatch.setattr("trizone.toolkit.local.discovery.launchers_at", lambda *_: set())
+        monkeypatch.setattr("trizone.cli.control.launchers_at", lambda *_: set())
     return {
         "data": ("--data", cluster.data),
         "port": ("--port", parse_endpoint(cluster.url).port),

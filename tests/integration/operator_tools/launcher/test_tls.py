@@ -22,9 +22,9 @@ from tests.support.launching import READY, Up, called, running, status_of, trizo
 from tests.support.throttled import create, item, units
 from tests.support.waiting import eventually
 from trizone.__main__ import main
-from trizone.cluster.net.grpc_security import Security
 from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.net.transport import TransportError
+from trizone.cluster.security.own_credentials import Security
 from trizone.toolkit.client.cluster_client import ClusterClient
 from trizone.toolkit.client.operator_access import certificate_settings, operator_security
 from trizone.toolkit.local.certificate_folder import renew_certificates

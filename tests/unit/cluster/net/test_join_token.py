@@ -5,10 +5,10 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from trizone.cluster.net.grpc_security import Security
 from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.net.transport import Handlers, Stream, TransportError
 from trizone.cluster.security.access import proof, proves
+from trizone.cluster.security.own_credentials import Security
 
 TOKEN = "the secret of the cluster"
 

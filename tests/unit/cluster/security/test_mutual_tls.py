@@ -14,11 +14,12 @@ import pytest
 from tests.support.certificates import Authority, bundle, replace
 from tests.support.sources import ROOT, python_files, tree
 from trizone.cluster.net import grpc_transport
-from trizone.cluster.net.grpc_security import CallerCredentials, Security
+from trizone.cluster.net.grpc_security import CallerCredentials
 from trizone.cluster.net.grpc_transport import GrpcTransport
 from trizone.cluster.net.transport import Handlers, Server, Stream, TransportError
 from trizone.cluster.runtime.tasks import RESTARTS
 from trizone.cluster.security.access import CALLERS, ROLES, SERVERS, internal_name, may_call, server_role
+from trizone.cluster.security.own_credentials import Security
 from trizone.cluster.security.tls import TlsError, TlsFiles
 from trizone.toolkit.local.certificates import now
 

@@ -1,6 +1,6 @@
 """The console's pure parts, and the router's page for browsers."""
 
-from dataclasses import replace
+from copy import replace
 
 import pytest
 

@@ -11,8 +11,9 @@ import pytest
 
 from trizone.operator_tools.launcher import lost_folder
 from trizone.toolkit.local import ports
+from trizone.toolkit.local.announcing import announced
 from trizone.toolkit.local.data_directory import ClusterFile, DataDirectory
-from trizone.toolkit.local.discovery import announced, launchers_at, launchers_started_in
+from trizone.toolkit.local.discovery import launchers_at, launchers_started_in
 
 
 @pytest.fixture

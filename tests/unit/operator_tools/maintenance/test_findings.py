@@ -1,7 +1,7 @@
 """Every rule's finding reaches every view of a cluster."""
 
 import json
-from dataclasses import replace
+from copy import replace
 
 import pytest
 

@@ -1,7 +1,7 @@
 """The exit codes and lines of `trizone status --check`."""
 
 import json
-from dataclasses import replace
+from copy import replace
 
 import pytest
 

@@ -1,6 +1,6 @@
 """How the status and waiting commands show long work."""
 
-from dataclasses import replace
+from copy import replace
 
 from trizone.cli.report import show
 from trizone.cluster.catalog.jobs import Job, PartProgress
