@@ -23,7 +23,7 @@ ITEMS, CLIENTS, SEED = 6_000, 3, 4_701
 UNGUARDED = """
 import sys
 from trizone.__main__ import main
-from trizone.data_tools.backfill import changes
+from trizone.data_tools.backfill import changes, paced_table
 
 guarded = changes._request
 
@@ -33,6 +33,7 @@ def unguarded(*arguments):
     return request | {"ConditionExpression": f"attribute_exists(#k) OR attribute_not_exists(#k) OR {condition}"}
 
 changes._request = unguarded
+paced_table.statement_of = lambda *_: None  # a statement cannot lose all of its condition
 sys.exit(main())
 """
 

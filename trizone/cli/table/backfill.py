@@ -22,6 +22,7 @@ from trizone.data_tools.backfill.functions import FunctionTransform
 from trizone.data_tools.backfill.passes import BackfillStop
 from trizone.data_tools.backfill.run import (
     READS,
+    WRITES,
     BackfillOptions,
     BackfillResult,
     DryRunResult,
@@ -123,7 +124,7 @@ def _client(arguments: argparse.Namespace, stop: BackfillStop, show: ProgressCal
     return EndpointClient(
         endpoint,
         identity,
-        READS if arguments.dry_run else (*READS, "UpdateItem"),
+        READS if arguments.dry_run else (*READS, *WRITES),
         stop.sleep,
         signing_advice="Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or pass --aws or --profile.",
         throttling_advice="The backfill slows down; lower --write-units or --read-units to spare the application.",

@@ -4,6 +4,7 @@ A first pass writes the changes, and a final pass counts the items that still ne
 
 - Each write is conditional on the attributes that the transform read or wrote (changes.py). So it never overwrites the
   application's write, and it is applied once even if it is sent twice.
+- A batch has the same conditions, and each change that it does not apply goes on alone (paced_table.py).
 - A transform must leave its own result alone, so an item that is seen again after a restart is not changed again.
 - The checkpoint never passes an unfinished item (passes.py), and the failures that it counts are on disk before it is.
 - A change replaces a value only on request (risks.py), and is durable in the undo file, if there is one, before

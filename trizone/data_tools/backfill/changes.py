@@ -57,12 +57,15 @@ type Overwrite = Literal["replaced", "retyped", "removed"]
 class GuardedChange(NamedTuple):
     """The planned change of one item.
 
-    `names` are the attributes that differ. `request` is the UpdateItem without its table. `units` include the indexes.
+    `names` are the attributes that differ. The write requires that the `guarded` ones, which include them, are still as
+    in `old`. `request` is the UpdateItem without its table. `units` include the indexes.
     """
 
+    key: Item
     old: Item
     new: Item
     names: list[str]
+    guarded: list[str]
     request: dict[str, Any]
     units: float
 
@@ -111,8 +114,10 @@ class ChangePlanner:
             check_put_size(self.table, new, item_size(new))
         except ApiError as error:
             raise UnconvertibleError(error.message) from None
-        request = _request(self.table, item, new, names, proposed.reads)
-        return GuardedChange(old, new, names, request, self._units(old, new))
+        key = key_of(self.table, item)
+        guarded = sorted({*names, *proposed.reads} - key.keys())
+        request = _request(key, item, new, names, guarded)
+        return GuardedChange(key, old, new, names, guarded, request, self._units(old, new))
 
     def _check_safety(self, old: Item, new: Item, names: list[str]) -> None:
         """Refuse a transform that changes the key, removes attributes without permission, or is not idempotent."""
@@ -163,9 +168,8 @@ def _canonical(item: Item) -> Item:
         raise UnconvertibleError(error.message) from None
 
 
-def _request(table: Table, old: Item, new: Item, names: list[str], reads: Collection[str]) -> dict[str, Any]:
+def _request(key: Item, old: Item, new: Item, names: list[str], guarded: list[str]) -> dict[str, Any]:
     """Build the UpdateItem. Its condition covers the written attributes, so it is applied once even if sent twice."""
-    guarded = sorted({*names, *reads} - set(table.keys.attributes))
     terms = ["attribute_exists(#k)"]
     sets = []
     removals = []
@@ -192,9 +196,9 @@ def _request(table: Table, old: Item, new: Item, names: list[str], reads: Collec
     if removals:
         sections.append(f"REMOVE {', '.join(removals)}")
     return {
-        "Key": key_of(table, old),
+        "Key": key,
         "UpdateExpression": " ".join(sections),
         "ConditionExpression": condition,
-        "ExpressionAttributeNames": {"#k": table.keys.hash[0]} | {f"#a{at}": name for at, name in enumerate(guarded)},
+        "ExpressionAttributeNames": {"#k": next(iter(key))} | {f"#a{at}": name for at, name in enumerate(guarded)},
         "ExpressionAttributeValues": values,
     }

@@ -1,7 +1,7 @@
 """Runs one pass of a backfill: a thread scans each segment, and hands its writes to a shared pool of writers.
 
 A scanner records its items in their order, each when it is finished, so a checkpoint never passes an unfinished one.
-Memory holds one page for each scanner and two changes for each writer.
+Memory holds one page for each scanner and two groups of changes for each writer.
 """
 
 import threading
@@ -9,8 +9,9 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future
+from itertools import islice
 from queue import SimpleQueue
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from trizone.data_tools.backfill.checkpoint import BackfillCheckpoint, ItemOutcome
 from trizone.dynamo.keys import key_of
@@ -21,11 +22,22 @@ from trizone.toolkit.client.endpoint_client import PAGE_ITEMS_MAX
 TICK_INTERVAL_S: Final = 1.0
 STOP_TIMEOUT_S: Final = 3.0
 """How long a pass that is stopped waits for the requests under way."""
-type Write = Callable[[], ItemOutcome]
-type Visit = Callable[[Item], ItemOutcome | Write]
+type Visit[Work] = Callable[[Item], ItemOutcome | Work]
 """Finishes an item, or returns the rest of the work for a writer."""
+type _Outcomes = list[ItemOutcome] | Future[list[ItemOutcome]]
 type Pages = Callable[[int, int, Item | None, int], Iterator[dict[str, Any]]]
 """Yields Scan responses, given the segment, the number of segments, the key to start after, and the page size."""
+
+
+class Writers[Work](NamedTuple):
+    """So many threads. Each gives `write` the work of up to `group_size()` consecutive items, and gets the outcomes."""
+
+    threads: int
+    write: Callable[[list[Work]], list[ItemOutcome]]
+    group_size: Callable[[], int] = lambda: 1
+
+
+NO_WRITERS: Final = Writers[Any](0, lambda _: [])
 
 
 class BackfillStoppedError(Exception):
@@ -66,24 +78,28 @@ class TablePass:
         self.has_enough = False
         self._errors: list[BaseException] = []
 
-    def run(self, visit: Visit, writers: int, tick: Callable[[], None], page_items_max: int = PAGE_ITEMS_MAX) -> None:
+    def run[Work](
+        self, visit: Visit[Work], writers: Writers[Work], tick: Callable[[], None], page_items_max: int = PAGE_ITEMS_MAX
+    ) -> None:
         """Visit the remaining items unless stopped, and `tick` each second. Raises the first error of any thread."""
-        writes: SimpleQueue[tuple[Write, Future[ItemOutcome]] | None] = SimpleQueue()
-        room = threading.Semaphore(2 * writers)
+        writes: SimpleQueue[tuple[list[ItemOutcome | Work], Future[list[ItemOutcome]]] | None] = SimpleQueue()
+        room = threading.Semaphore(2 * writers.threads)
 
-        def submit(item: Item) -> ItemOutcome | Future[ItemOutcome]:
-            work = visit(item)
-            if isinstance(work, ItemOutcome):
-                return work
+        def submit(items: list[Item]) -> _Outcomes:
+            visited = list(map(visit, items))
+            finished = [each for each in visited if isinstance(each, ItemOutcome)]
+            if len(finished) == len(visited):
+                return finished
             room.acquire()
-            future: Future[ItemOutcome] = Future()
-            writes.put((work, future))
+            future: Future[list[ItemOutcome]] = Future()
+            writes.put((visited, future))
             return future
 
         def write() -> None:
-            for work, future in iter(writes.get, None):
+            for visited, future in iter(writes.get, None):
                 try:
-                    future.set_result(work())
+                    written = iter(writers.write([each for each in visited if not isinstance(each, ItemOutcome)]))
+                    future.set_result([each if isinstance(each, ItemOutcome) else next(written) for each in visited])
                 except BaseException as error:
                     self._fail(error)
                     future.set_exception(error)
@@ -91,7 +107,7 @@ class TablePass:
 
         def scan(segment: int) -> None:
             try:
-                self._scan(segment, submit, page_items_max)
+                self._scan(segment, submit, writers.group_size, page_items_max)
             except BaseException as error:
                 self._fail(error)
 
@@ -100,7 +116,7 @@ class TablePass:
             threading.Thread(target=scan, args=(at,), daemon=True) for at in range(len(self._checkpoint.segments))
         ]
         try:
-            writer_threads = [threading.Thread(target=write, daemon=True) for _ in range(writers)]
+            writer_threads = [threading.Thread(target=write, daemon=True) for _ in range(writers.threads)]
             for thread in scanners + writer_threads:
                 thread.start()
             while not self._stop.is_set() and not _joined(scanners, TICK_INTERVAL_S):
@@ -110,7 +126,7 @@ class TablePass:
             raise
         finally:
             _joined(scanners, STOP_TIMEOUT_S)
-            for _ in range(writers):
+            for _ in range(writers.threads):
                 writes.put(None)
         if self._errors:
             raise self._errors[0]
@@ -120,23 +136,26 @@ class TablePass:
             self._errors.append(error)
         self._stop.set()
 
-    def _scan(self, segment: int, submit: Callable[[Item], ItemOutcome | Future[ItemOutcome]], items_max: int) -> None:
+    def _scan(
+        self, segment: int, submit: Callable[[list[Item]], _Outcomes], group_size: Callable[[], int], items_max: int
+    ) -> None:
         """Submit the remaining items of one segment, and record their outcomes in scan order."""
         cursor = self._checkpoint.segments[segment]
         if cursor.done:
             return
         segments = len(self._checkpoint.segments)
         for page in self._pages(segment, segments, cursor.after, items_max):
-            pending: deque[tuple[Item, ItemOutcome | Future[ItemOutcome]]] = deque()
+            pending: deque[tuple[list[Item], _Outcomes]] = deque()
             has_ended_early = False
-            for item in page["Items"]:
+            items = iter(page["Items"])
+            while group := list(islice(items, group_size())):
                 if self._stop.is_set() or self.has_enough:
                     has_ended_early = True
                     break
-                pending.append((key_of(self._schema, item), submit(item)))
+                pending.append((group, submit(group)))
                 while pending:
                     _, oldest = pending[0]
-                    if not isinstance(oldest, ItemOutcome) and not oldest.done():
+                    if isinstance(oldest, Future) and not oldest.done():
                         break
                     self._finish(segment, *pending.popleft())
             while pending:
@@ -150,11 +169,13 @@ class TablePass:
             if self.has_enough:
                 return
 
-    def _finish(self, segment: int, key: Item, result: ItemOutcome | Future[ItemOutcome]) -> None:
-        outcome = result if isinstance(result, ItemOutcome) else result.result()
+    def _finish(self, segment: int, items: list[Item], result: _Outcomes) -> None:
+        outcomes = result.result() if isinstance(result, Future) else result
         with self.lock:
-            self._record(key, outcome)
-            self._checkpoint.advance(segment, key, outcome)
+            for item, outcome in zip(items, outcomes, strict=True):
+                key = key_of(self._schema, item)
+                self._record(key, outcome)
+                self._checkpoint.advance(segment, key, outcome)
 
 
 def _joined(threads: list[threading.Thread], seconds: float) -> bool:

@@ -38,7 +38,7 @@ from trizone.data_tools.backfill.described_table import DescribedTable, TableRec
 from trizone.data_tools.backfill.estimate import Estimate, estimate
 from trizone.data_tools.backfill.functions import FunctionTransform
 from trizone.data_tools.backfill.paced_table import PacedTable, WriteHooks, outcome_of
-from trizone.data_tools.backfill.passes import BackfillStop, TablePass, Write
+from trizone.data_tools.backfill.passes import NO_WRITERS, BackfillStop, TablePass, Writers
 from trizone.data_tools.backfill.risks import OverwriteTally
 from trizone.data_tools.backfill.templates import TemplateTransform
 from trizone.data_tools.backfill.undo_file import UndoFile
@@ -50,6 +50,7 @@ from trizone.toolkit.client.endpoint_client import PAGE_ITEMS_MAX, EndpointClien
 from trizone.toolkit.terminal.progress import NO_STATUS, ProgressCallback, ProgressEvent
 
 READS: Final = ("DescribeTable", "DescribeGlobalTable", "Scan", "GetItem")
+WRITES: Final = ("UpdateItem", "BatchExecuteStatement")
 HOPELESS_FAILURES: Final = 100
 HOPELESS_SHARE: Final = 0.9
 """A run that has changed nothing stops once at least `HOPELESS_FAILURES` items, and this share of all, have failed."""
@@ -213,7 +214,7 @@ class TableBackfill:
         scan = TablePass(self._table.pages, self._schema, sample, self._stop, record)
         page_items_max = min(PAGE_ITEMS_MAX, 1 + items_max // (4 * len(sample.segments)))
         try:
-            scan.run(visit, 0, partial(self._report_status, scan, sample, "only reading"), page_items_max)
+            scan.run(visit, NO_WRITERS, partial(self._report_status, scan, sample, "only reading"), page_items_max)
         finally:
             self._on_progress(NO_STATUS)
         return size, examples
@@ -296,12 +297,13 @@ class TableBackfill:
                 raise CommandError(f"{failures:,} items failed and none was changed; check the transform.", 1)
             checkpoint.failed_bytes += files.add_failure(key, outcome.error)
 
-        def before_write(change: GuardedChange) -> None:
+        def before_write(*changes: GuardedChange) -> None:
             # What the preview has counted was accepted, or the run would have ended there.
-            if not self._options.overwrite and (replacement := self._overwrites.new_replacement(change)):
-                raise CommandError(f"The backfill would replace {replacement}. {self._overwrite_advice()}", 1)
+            for change in changes:
+                if not self._options.overwrite and (replacement := self._overwrites.new_replacement(change)):
+                    raise CommandError(f"The backfill would replace {replacement}. {self._overwrite_advice()}", 1)
             if undo:
-                undo.add(change)
+                undo.add(*changes)
 
         def save() -> None:
             with scan.lock:
@@ -314,12 +316,13 @@ class TableBackfill:
             self._report_status(scan, checkpoint)
 
         hooks = WriteHooks(before_write, undo.withdraw) if undo else WriteHooks(before_write)
+        write = partial(self._table.write_all, planner=self._planner, hooks=hooks)
         scan = TablePass(self._table.pages, self._schema, checkpoint, self._stop, record)
         try:
             if not checkpoint.counting:
-                scan.run(partial(self._convert, hooks), self._options.writers, tick)
+                scan.run(self._convert, Writers(self._options.writers, write, self._table.batch_size), tick)
                 checkpoint.start_counting()
-            scan.run(self._check, 0, tick)
+            scan.run(self._check, NO_WRITERS, tick)
             self._target.verify()
         except (CommandError, KeyboardInterrupt) as error:
             self._list_failures(files)
@@ -345,10 +348,10 @@ class TableBackfill:
             return outcome_of(error)
         return ItemOutcome("changed", change.units, change=change) if change else ItemOutcome("unchanged")
 
-    def _convert(self, hooks: WriteHooks, item: Item) -> ItemOutcome | Write:
-        """Visit an item in the first pass: return its write, or its outcome if there is nothing to write."""
+    def _convert(self, item: Item) -> ItemOutcome | GuardedChange:
+        """Visit an item in the first pass: return its change, or its outcome if there is nothing to write."""
         planned = self._plan(item)
-        return partial(self._table.write, planned.change, self._planner, hooks) if planned.change else planned
+        return planned.change or planned
 
     def _note_lacking(self, item: Item) -> None:
         """Keep a line for each of the first items that lack an input, and one more to show that there are others."""

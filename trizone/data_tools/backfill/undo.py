@@ -7,7 +7,6 @@ an interrupted undo needs no checkpoint.
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import dataclass
-from functools import partial
 from itertools import islice
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -18,7 +17,7 @@ from trizone.data_tools.backfill.changes import ChangePlanner, UnconvertibleErro
 from trizone.data_tools.backfill.checkpoint import BackfillCheckpoint, BackfillSubject, ItemOutcome, SegmentCursor
 from trizone.data_tools.backfill.described_table import DescribedTable
 from trizone.data_tools.backfill.paced_table import PacedTable, outcome_of
-from trizone.data_tools.backfill.passes import BackfillStop, TablePass, Write
+from trizone.data_tools.backfill.passes import BackfillStop, TablePass, Writers
 from trizone.data_tools.backfill.run import EXAMPLES_MAX, BackfillOptions, failure_line
 from trizone.data_tools.backfill.undo_file import UndoFile, UndoIndex
 from trizone.data_tools.backfill.undo_records import ItemRestoration
@@ -88,7 +87,7 @@ class BackfillUndo:
         on_progress: ProgressCallback,
     ) -> None:
         self._stop = stop
-        self._writers = limits.writers
+        self._writers = Writers(limits.writers, self._restore_all)
         self._has_single_region_writes = limits.single_region_writes
         self._whole_items = options.whole_items
         self._options = options
@@ -149,13 +148,16 @@ class BackfillUndo:
         while page := list(islice(keys, items_max)):
             yield {"Items": page}
 
-    def _visit(self, key: Item) -> ItemOutcome | Write:
-        """Return the function with which a writer thread restores the item, or an outcome if nothing is to be done.
+    def _visit(self, key: Item) -> ItemOutcome | tuple[Item, ItemRestoration]:
+        """Return the key and the restoration for a writer thread, or an outcome if nothing is to be done.
 
         An `ItemRestoration` is false if none of the item's recorded writes was applied.
         """
         restoration = ItemRestoration(self._index.records_of(key), whole_item=self._whole_items)
-        return partial(self._restore, key, restoration) if restoration else ItemOutcome("unchanged")
+        return (key, restoration) if restoration else ItemOutcome("unchanged")
+
+    def _restore_all(self, work: list[tuple[Item, ItemRestoration]]) -> list[ItemOutcome]:
+        return [self._restore(key, restoration) for key, restoration in work]
 
     def _restore(self, key: Item, restoration: ItemRestoration) -> ItemOutcome:
         """Read one item, write its old values, and count the outcome."""

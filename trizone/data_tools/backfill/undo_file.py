@@ -120,13 +120,13 @@ class UndoFile:
                 self._append(b"\n")
             sync_directory(self.path.resolve().parent)
 
-    def add(self, change: GuardedChange) -> None:
-        """Record a change, and return once the record is durable."""
-        self._append(encode_line(record_of(change)))
+    def add(self, *changes: GuardedChange) -> None:
+        """Record the changes, and return once the records are durable."""
+        self._append(b"".join(encode_line(record_of(change)) for change in changes))
 
-    def withdraw(self, change: GuardedChange) -> None:
-        """Record that the change was not applied, so that an undo keeps an equal value from the application."""
-        self._append(encode_line(UndoRecord(change.request["Key"], withdrawn=True)))
+    def withdraw(self, *changes: GuardedChange) -> None:
+        """Record that the changes were not applied, so that an undo keeps an equal value from the application."""
+        self._append(b"".join(encode_line(UndoRecord(change.key, withdrawn=True)) for change in changes))
 
     def close(self) -> None:
         """Give up the lock. A writer that is still running gets an error."""

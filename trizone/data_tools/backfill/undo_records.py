@@ -43,7 +43,7 @@ def record_of(change: GuardedChange) -> UndoRecord:
     """Return the record that undoes the change."""
     old = {name: change.old[name] for name in change.names if name in change.old}
     new = {name: change.new[name] for name in change.names if name in change.new}
-    return UndoRecord(change.request["Key"], old, new)
+    return UndoRecord(change.key, old, new)
 
 
 def encode_line(record: UndoHeader | UndoRecord) -> bytes:

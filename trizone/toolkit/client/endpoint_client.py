@@ -1,5 +1,6 @@
 """The client of any DynamoDB endpoint, under `trizone table copy` and `trizone table backfill`."""
 
+import http.client
 import math
 from collections.abc import Callable, Collection, Mapping
 from itertools import count
@@ -9,6 +10,7 @@ from trizone.dynamo.capacity import READ_UNIT_SIZE
 from trizone.dynamo.errors import NOT_AN_API_ERROR, ApiError
 from trizone.dynamo.reasons import Reason
 from trizone.errors import CommandError
+from trizone.toolkit.client.destination import server_kind
 from trizone.toolkit.client.dynamo_client import DELAY_MAX_S, THROTTLED, UNSIGNED, DynamoClient, RetryCallback
 from trizone.toolkit.client.identity import Identity, SdkIdentity
 from trizone.toolkit.client.target import Endpoint
@@ -22,6 +24,7 @@ _REQUIRED_MEMBERS: Final = {
     "ListTables": ("TableNames", list),
     "DescribeTable": ("Table", dict),
     "Scan": ("Items", list),
+    "BatchExecuteStatement": ("Responses", list),
 }
 """By operation, the name and type of a member that every valid response has."""
 
@@ -67,6 +70,8 @@ class EndpointClient(DynamoClient):
         self._on_progress = on_progress
         self._signing_advice = signing_advice
         self._throttling_advice = throttling_advice
+        self.is_trizone = False
+        """Whether the last successful response says that it comes from Trizone."""
         self._warned: set[str] = set()
         self.before_attempt: Callable[[str], None] = lambda _: None
         """A hook that gets the operation's name after all waits, just before each attempt is sent. It may raise."""
@@ -130,6 +135,12 @@ class EndpointClient(DynamoClient):
         self.identity.renew()
         self.variables = {**self.variables, **self.identity()}
         return super()._try(service, method, path, headers, body)
+
+    def _exchange(self, *arguments: Any, **options: Any) -> tuple[http.client.HTTPResponse, bytes]:
+        """Also note which kind of server answers."""
+        response, content = super()._exchange(*arguments, **options)
+        self.is_trizone = server_kind(self.endpoint.host, {"server": response.getheader("server", "")}) == "trizone"
+        return response, content
 
 
 def reported_units(answer: dict[str, Any]) -> float:

@@ -23,7 +23,7 @@ from tests.support.waiting import eventually
 from trizone import Cluster
 from trizone.__main__ import main
 from trizone.data_tools.backfill.passes import BackfillStop
-from trizone.data_tools.backfill.run import READS, BackfillOptions, TableBackfill
+from trizone.data_tools.backfill.run import READS, WRITES, BackfillOptions, TableBackfill
 from trizone.data_tools.backfill.templates import TemplateTransform
 from trizone.dynamo.backoff import Backoff
 from trizone.toolkit.client.endpoint_client import EndpointClient
@@ -112,7 +112,7 @@ def test_the_engine_prints_nothing_and_returns_its_counts(cluster, client, capsy
 
     def engine():
         endpoint, stop = parse_endpoint(cluster.endpoint), BackfillStop()
-        access = (endpoint, identity_for(endpoint, None, None, None, aws=False), (*READS, "UpdateItem"), stop.sleep)
+        access = (endpoint, identity_for(endpoint, None, None, None, aws=False), (*READS, *WRITES), stop.sleep)
         own = held.enter_context(closing(EndpointClient(*access, signing_advice="", throttling_advice="")))
         return TableBackfill(
             own, stop, TemplateTransform(["a=${price}"]), BackfillOptions(table, 999, 999), events.append
@@ -148,13 +148,17 @@ def test_an_item_that_never_rests_fails(client, backfill, capsys, monkeypatch):
 
 
 @pytest.mark.parametrize("fault", ["lost-reply", "internal-error", "conflict", "write-conflict", "throttle"])
-def test_each_item_is_changed_once_despite_a_fault(cluster, client, backfill, capsys, fault):
-    table = priced_table(client, 6)
-    with cluster.faults.add(fault, table=table, operation="UpdateItem", next=3) as handle:
-        assert backfill(table) == 0
+@pytest.mark.parametrize(("operation", "count", "batch"), [("UpdateItem", 6, 1), ("BatchExecuteStatement", 21, 4)])
+def test_each_item_is_changed_once_despite_a_fault(
+    cluster, client, backfill, capsys, monkeypatch, fault, operation, count, batch
+):
+    monkeypatch.setattr("trizone.data_tools.backfill.paced_table.BATCH_CHANGES_MAX", batch)
+    table = priced_table(client, count)
+    with cluster.faults.add(fault, table=table, operation=operation, next=3) as handle:
+        assert backfill(table, "--segments", "1") == 0
         assert handle.hits == 3
-    assert numbers_in(client, table) == in_cents(6)
-    assert f"{table}: 6 changed;" in capsys.readouterr().out
+    assert numbers_in(client, table) == in_cents(count)
+    assert f"{table}: {count} changed;" in capsys.readouterr().out
 
 
 def test_items_in_the_old_form_behind_the_scan_give_exit_code_3(client, backfill, capsys):
@@ -328,8 +332,8 @@ def test_a_strong_table():
         eventually(lambda: client.describe_table(TableName=table)["Table"]["TableStatus"] == "ACTIVE")
         for number in range(30):
             put(client, table, number, price=number + 1)
-        with cluster.faults.lost_reply(operation="UpdateItem", next=5):
-            assert main(words(cluster, table)) == 0
+        with cluster.faults.lost_reply(next=5):
+            assert main(words(cluster, table, "--segments", "2")) == 0
         assert numbers_in(cluster.client(region=regions[0]), table) == in_cents(30)
 
 
@@ -362,8 +366,8 @@ def test_tls_and_a_user_who_lacks_a_permission(monkeypatch, capsys):
         assert main([*command, "--dry-run"]) == 0
         assert main(command) == 1
         assert (capsys.readouterr().err.count("not authorized"), files()) == (1, [])
-        allow("DescribeTable", "Scan", "GetItem", "UpdateItem")
-        eventually(lambda: main(command) == 0)
+        allow("DescribeTable", "Scan", "GetItem", "UpdateItem")  # and not PartiQLUpdate, which batches need
+        eventually(lambda: main([*command, "--segments", "1"]) == 0)
         assert (endpoint[:5], numbers_in(client, table)) == ("https", in_cents(10))
 
 

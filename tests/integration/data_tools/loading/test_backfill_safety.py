@@ -62,12 +62,14 @@ def undo(cluster):
 
 @pytest.fixture
 def before_writes(monkeypatch):
-    """Calls the action with the request of each UpdateItem that a command is about to send."""
+    """Calls the action with each UpdateItem that a command is about to send, and with the Key of each statement."""
 
     def watch(action):
         def watched(self, operation, request={}, *rest, **members):  # noqa: B006
             if operation == "UpdateItem":
                 action(request)
+            for each in request.get("Statements", ()):
+                action({"Key": {"id": each["Parameters"][each["Statement"].count(" SET ")]}})
             return call(self, operation, request, *rest, **members)
 
         monkeypatch.setattr(EndpointClient, "call", watched)

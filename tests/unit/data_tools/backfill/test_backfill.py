@@ -15,6 +15,7 @@ from boto3.dynamodb.types import Binary
 
 from trizone.cli.table.backfill import estimate_lines
 from trizone.data_tools.backfill import paced_table
+from trizone.data_tools.backfill.batches import in_batches
 from trizone.data_tools.backfill.changes import (
     ChangePlanner,
     LackingInputError,
@@ -332,6 +333,14 @@ def test_a_write_whose_reply_was_lost_and_then_trimmed_counts_as_changed(monkeyp
     endpoint = client.EndpointClient(None, dict, ["UpdateItem", "GetItem"], lambda _: None, **advice)
     table = paced_table.PacedTable(endpoint, "shop", 1_000, 1_000, lambda _: None)
     assert (table.write(planner.plan(item), planner).verdict, responses) == ("changed", [])
+
+
+@pytest.mark.parametrize(
+    ("units", "units_max", "sizes"),
+    [([1] * 30, 999, [25, 5]), ([4, 4, 4, 11, 1], 10, [2, 1, 1, 1]), ([40, 40, 40], 999, [2, 1])],
+)
+def test_batches_are_bounded_by_their_members_and_units(units, units_max, sizes):
+    assert list(map(len, in_batches([SimpleNamespace(units=each) for each in units], units_max))) == sizes
 
 
 def test_pages_follow_the_units_and_the_writers():

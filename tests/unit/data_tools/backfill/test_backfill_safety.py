@@ -14,6 +14,7 @@ from trizone.data_tools.backfill.changes import ChangePlanner, LackingInputError
 from trizone.data_tools.backfill.checkpoint import BackfillSubject
 from trizone.data_tools.backfill.paced_table import PacedTable, WriteHooks
 from trizone.data_tools.backfill.risks import WARNINGS_MAX, OverwriteTally, eventual_regions, replication_risk
+from trizone.data_tools.backfill.run import READS, WRITES
 from trizone.data_tools.backfill.templates import TemplateTransform
 from trizone.data_tools.backfill.undo_file import UndoFile, UndoIndex
 from trizone.data_tools.backfill.undo_records import ItemRestoration, UndoRecord
@@ -246,7 +247,7 @@ def scripted(monkeypatch):
         left, waits = list(responses), []
         monkeypatch.setattr(DynamoClient, "_try", respond)
         monkeypatch.setattr(described_table, "time", SimpleNamespace(monotonic=lambda: len(waits)))
-        operations, advice = ["DescribeTable", "UpdateItem", "GetItem"], {"signing_advice": "", "throttling_advice": ""}
+        operations, advice = (*READS, *WRITES), {"signing_advice": "", "throttling_advice": ""}
         return EndpointClient(None, lambda: {"AWS_REGION": "here"}, operations, waits.append, **advice)
 
     return make
@@ -261,6 +262,51 @@ def test_a_change_is_withdrawn_only_if_no_attempt_can_have_been_applied(scripted
     table = PacedTable(client, "shop", 10**9, 10**9, lambda _: None)
     assert table.write(planner.plan(KEY), planner, WriteHooks(not_applied=withdrawn.append)).verdict == "unchanged"
     assert len(withdrawn) == withdrawals
+
+
+def statement_errors(*codes):
+    return {"Responses": [{"Error": {"Code": code}} if code else {} for code in codes]}
+
+
+REFUSED, THEIRS, OURS = ApiError("ConditionalCheckFailedException", "no"), numbers(a=5), numbers(a=0)
+
+
+@pytest.mark.parametrize(
+    ("responses", "verdict", "records", "units"),
+    [
+        ([statement_errors("", "") | {"ConsumedCapacity": [{"CapacityUnits": 5}]}], "changed", 1, 5),
+        ([statement_errors("", "ConditionalCheckFailed"), {"Item": KEY | OURS}], "unchanged", 0, 2),
+        ([statement_errors("", "TransactionConflict"), {"Item": KEY}, {}], "changed", 1, 3),
+        ([statement_errors("", "ThrottlingError"), {}], "changed", 1, 2),
+        ([statement_errors("", "ValidationError"), ApiError("ValidationException", "large")], "failed", 0, 1),
+        ([statement_errors("", "InternalServerError"), REFUSED, {"Item": KEY | OURS}], "changed", 1, 2),
+        ([statement_errors("", "NewCode"), REFUSED, {"Item": KEY | THEIRS}], "unchanged", 1, 2),
+        ([unavailable("lost"), statement_errors("", "ConditionalCheckFailed"), {"Item": KEY | OURS}], "changed", 1, 2),
+        ([ApiError("AccessDeniedException", "no"), {}, {}], "changed", 1, 2),
+    ],
+)
+def test_a_statement_ends_as_its_update_would(scripted, responses, verdict, records, units):
+    """`records` are those of the second item that are not withdrawn."""
+    client, added, withdrawn = scripted(*responses), [], []
+    client.is_trizone = True
+    planner = ChangePlanner(TABLE, TemplateTransform([], ["a=0"], if_missing=True), allow_removal=False)
+    hooks = WriteHooks(
+        lambda *changes: added.extend(each.key for each in changes),
+        lambda *changes: withdrawn.extend(each.key for each in changes),
+    )
+    table = PacedTable(client, "shop", 10**9, 10**9, lambda _: None)
+    outcomes = table.write_all([planner.plan({"id": {"S": "other"}}), planner.plan(KEY)], planner, hooks)
+    assert [each.verdict for each in outcomes] == ["changed", verdict]
+    assert (added.count(KEY) - withdrawn.count(KEY), sum(each.units for each in outcomes)) == (records, units)
+    is_denied = getattr(responses[0], "type", "") == "AccessDeniedException"
+    assert table.batch_size() == (1 if is_denied else 25)
+
+
+@pytest.mark.parametrize(("is_trizone", "limit", "size"), [(True, 9, 1), (True, 120, 12), (False, 9_000, 1)])
+def test_batches_go_only_to_trizone_and_keep_the_pace(scripted, is_trizone, limit, size):
+    client = scripted()
+    client.is_trizone = is_trizone
+    assert PacedTable(client, "shop", limit, limit, lambda _: None).batch_size() == size
 
 
 def test_a_retry_does_not_reach_a_table_that_was_created_again_during_its_pause(scripted):
