@@ -13,6 +13,8 @@ enum {
     NESTING_MAX = 32,
     NAME_SIZE_MAX = 65535,
     DIGITS_MAX = 38,
+    MAGNITUDE_MAX = 125,
+    MAGNITUDE_MIN = -130,
     CONTAINER_SIZE = 3,
     ELEMENT_SIZE = 1,
 };
@@ -42,11 +44,11 @@ static int equals(Text text, const char *other) {
 }
 
 static Py_ssize_t number_size(Text text) {
-    if (text.size < 1 || text.size > DIGITS_MAX) return UNKNOWN;
+    if (text.size < 1) return UNKNOWN;
     const int negative = text.bytes[0] == '-';
     const char *whole = text.bytes + negative, *end = text.bytes + text.size;
     Py_ssize_t before = strspn(whole, DIGITS), after = 0;
-    if (before == 0 || (before > 1 && whole[0] == '0')) return UNKNOWN;
+    if (before == 0 || before > MAGNITUDE_MAX + 1 || (before > 1 && whole[0] == '0')) return UNKNOWN;
     if (whole + before == end) {
         while (before > 0 && whole[before - 1] == '0') before--;
         if (negative && before == 0) return UNKNOWN;
@@ -55,10 +57,13 @@ static Py_ssize_t number_size(Text text) {
         after = strspn(fraction, DIGITS);
         if (whole[before] != '.' || after == 0 || fraction + after != end || end[-1] == '0') return UNKNOWN;
         if (whole[0] == '0') {
+            const Py_ssize_t zeros = strspn(fraction, "0");
+            if (-zeros - 1 < MAGNITUDE_MIN) return UNKNOWN;
             before = 0;
-            after -= strspn(fraction, "0");
+            after -= zeros;
         }
     }
+    if (before + after > DIGITS_MAX) return UNKNOWN;
     return 1 + (before + 1) / 2 + (after + 1) / 2 + negative;
 }
 
@@ -160,13 +165,16 @@ static Py_ssize_t value_size(PyObject *value, int depth) {
     return UNKNOWN;
 }
 
-static PyObject *scan_item(PyObject *Py_UNUSED(module), PyObject *item) {
+static PyObject *scan_item(PyObject *Py_UNUSED(module), PyObject *arguments) {
+    PyObject *item;
+    unsigned char depth = 1;
+    if (!PyArg_ParseTuple(arguments, "O|b:scan_item", &item, &depth)) return NULL;
     if (!PyDict_CheckExact(item)) return Py_BuildValue("iO", 0, item);
     PyObject *name, *value, *rest = PyDict_New();
     if (rest == NULL) return NULL;
     Py_ssize_t total = 0, position = 0;
     while (PyDict_Next(item, &position, &name, &value)) {
-        const Py_ssize_t size = attribute_size(name, value, 1);
+        const Py_ssize_t size = attribute_size(name, value, depth);
         if (size != UNKNOWN) {
             total += size;
         } else if (PyDict_SetItem(rest, name, value) < 0) {
@@ -177,7 +185,7 @@ static PyObject *scan_item(PyObject *Py_UNUSED(module), PyObject *item) {
     return Py_BuildValue("nN", total, rest);
 }
 
-static PyMethodDef methods[] = {{"scan_item", scan_item, METH_O, "See item_scan.py."}, {NULL, NULL, 0, NULL}};
+static PyMethodDef methods[] = {{"scan_item", scan_item, METH_VARARGS, "See item_scan.py."}, {NULL, NULL, 0, NULL}};
 static PyModuleDef definition = {PyModuleDef_HEAD_INIT, .m_name = "_item_scan", .m_methods = methods};
 
 PyMODINIT_FUNC PyInit__item_scan(void) { return PyModuleDef_Init(&definition); }

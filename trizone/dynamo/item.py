@@ -1,7 +1,7 @@
 """Item sizes as DynamoDB counts them, and their limits.
 
 Sources: the developer guide's capacity unit calculations, and dynoxide's byte-exact measurements of 2026. All functions
-take canonical values.
+but `sized_item` take canonical values.
 """
 
 from collections.abc import Callable
@@ -10,7 +10,7 @@ from typing import Any
 from trizone.dynamo import number
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.item_scan import scan_item
-from trizone.dynamo.values import AttributeValue, Item
+from trizone.dynamo.values import NESTING_MAX, AttributeValue, Item, canonical_members, not_a_map
 
 ITEM_SIZE_MAX = 409_600
 """Bytes: 400 KiB of names and values."""
@@ -18,8 +18,20 @@ ITEM_SIZE_MAX = 409_600
 KEY_NAME_SIZE_MAX = 255
 """UTF-8 bytes of the names of key, index key, explicitly projected and time-to-live attributes."""
 
-_CONTAINER_SIZE = 3
-_ELEMENT_SIZE = 1
+CONTAINER_SIZE = 3
+ELEMENT_SIZE = 1
+"""The bytes that a list or map takes itself, and for each of its elements or members."""
+
+
+def sized_item(raw: object) -> tuple[Item, int]:
+    """Return `canonical_item(raw)` and its size, with one scan for both. Raises as that function does."""
+    if type(raw) is not dict:
+        raise not_a_map(raw)
+    size, rest = scan_item(raw)
+    if not rest:
+        return raw, size
+    canonical = canonical_members(rest, 1)
+    return (raw if canonical is rest else raw | canonical), size + item_size(canonical)
 
 
 def item_size(item: Item) -> int:
@@ -32,14 +44,22 @@ def item_size(item: Item) -> int:
         if text is not None:  # the most frequent type, without a call
             size += len(text) if text.isascii() else len(text.encode())
         else:
-            size += value_size(value)
+            ((kind, content),) = value.items()
+            size += _SIZES[kind](content)
     return size
 
 
 def value_size(value: AttributeValue) -> int:
     """Bytes of one value, without its name."""
     ((kind, content),) = value.items()
+    if type(content) is list:  # a list or set, which the C extension sizes ten times as fast
+        return item_size({"?": value}) - len("?")
     return _SIZES[kind](content)
+
+
+def values_size(values: list[AttributeValue]) -> int:
+    """Bytes of these values together."""
+    return value_size({"L": values}) - CONTAINER_SIZE - ELEMENT_SIZE * len(values)
 
 
 def value_depth(value: AttributeValue) -> int:
@@ -50,6 +70,12 @@ def value_depth(value: AttributeValue) -> int:
     elif kind != "L":
         return 1
     return 1 + max(map(value_depth, content), default=0)
+
+
+def is_too_deep(value: AttributeValue, levels_above: int) -> bool:
+    """Whether the value would exceed the limit of nesting inside this many lists and maps."""
+    _, rest = scan_item({"?": value}, levels_above + 1)  # what the C extension recognizes is within the limit
+    return bool(rest) and levels_above + value_depth(value) > NESTING_MAX
 
 
 def item_too_large() -> ApiError:
@@ -89,11 +115,11 @@ def _binary_set(content: list[str]) -> int:
 
 
 def _list(content: list[AttributeValue]) -> int:
-    return _CONTAINER_SIZE + _ELEMENT_SIZE * len(content) + sum(map(value_size, content))
+    return CONTAINER_SIZE + ELEMENT_SIZE * len(content) + sum(map(value_size, content))
 
 
 def _map(content: Item) -> int:
-    return _CONTAINER_SIZE + _ELEMENT_SIZE * len(content) + item_size(content)
+    return CONTAINER_SIZE + ELEMENT_SIZE * len(content) + item_size(content)
 
 
 _SIZES: dict[str, Callable[[Any], int]] = {

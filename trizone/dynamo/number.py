@@ -5,7 +5,7 @@ Equal numbers have equal normalised texts. Everything here but `normalise` takes
 """
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from decimal import Context, Decimal, Inexact, Overflow
 from decimal import InvalidOperation as InvalidDecimal
 from typing import NamedTuple
@@ -19,6 +19,7 @@ MAGNITUDE_MIN = -130
 _GRAMMAR = re.compile(r"([+-]?)([0-9]*)(?:\.([0-9]*))?(?:[eE]([+-]?[0-9]+))?")
 _EXPONENTS = range(-(1 << 63), 1 << 63)  # DynamoDB parses an exponent as a 64-bit integer
 _EXPONENT_DIGITS_MAX = 19
+_FLOAT_DIGITS = 15  # numbers of up to this many digits have distinct floats
 
 # `Overflow` and `Inexact` are exactly "too large" and "more than 38 digits"; too small is found by hand.
 _EXACT = Context(prec=DIGITS_MAX, Emax=MAGNITUDE_MAX, Emin=-999, traps=[Overflow, Inexact, InvalidDecimal])
@@ -69,6 +70,8 @@ def normalise(text: str) -> str:
             return text
         if _is_normal(text):
             return text
+        if text.count(".") == 1 and _is_normal(trimmed := text.rstrip("0").removesuffix(".")):  # as in 1.50 and 2.0
+            return trimmed
     return _plain(_parse(text))
 
 
@@ -102,9 +105,13 @@ def compare(left: str, right: str) -> int:
     return -1 if Decimal(left) < Decimal(right) else 1
 
 
-def sort_key(text: str) -> Decimal:
-    """A key that sorts numbers by value."""
-    return Decimal(text)
+def ascending(texts: Iterable[str]) -> list[str]:
+    """The numbers sorted by value."""
+    # Floats sort several times faster than decimals. Rounding may only make long numbers equal, and never swaps two.
+    numbers = sorted(texts, key=float)
+    if max(map(len, numbers), default=0) > _FLOAT_DIGITS:
+        numbers.sort(key=Decimal)
+    return numbers
 
 
 def size(text: str) -> int:

@@ -9,7 +9,7 @@ gets two texts, they are in that order. Odd grammar in the messages is DynamoDB'
 
 import re
 from binascii import a2b_base64, b2a_base64
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from operator import is_
 from typing import Any
 
@@ -19,6 +19,7 @@ from trizone.dynamo import number
 from trizone.dynamo.errors import ApiError, request_validation, serialization, validation
 from trizone.dynamo.item_scan import scan_item
 from trizone.dynamo.reasons import Reason
+from trizone.dynamo.sets import sorted_members
 
 type AttributeValue = dict[str, Any]
 """One tagged value, such as {"S": "x"} or {"M": {"a": {"N": "1"}}}."""
@@ -44,18 +45,17 @@ def canonical_item(raw: object) -> Item:
     Raises a SerializationException for JSON that is no attribute map, else a ValidationException.
     """
     if type(raw) is not dict:
-        raise _not_a_map(raw)
-    # `rest` has the attributes that the optional C extension did not find canonical. `_map` returns its argument itself
-    # if nothing changes.
+        raise not_a_map(raw)
+    # `rest` has the attributes that the optional C extension did not find canonical.
     _, rest = scan_item(raw)
-    if not rest or (canonical := _map(rest, 1)) is rest:
+    if not rest or (canonical := canonical_members(rest, 1)) is rest:
         return raw
     return raw | canonical
 
 
-def canonical_value(raw: object) -> AttributeValue:
-    """The canonical form of one tagged value; raises as `canonical_item` does."""
-    return _value(raw, 1)
+def canonical_value(raw: object, depth: int = 1) -> AttributeValue:
+    """The canonical form of one tagged value at this level of nesting; raises as `canonical_item` does."""
+    return _value(raw, depth)
 
 
 def equal(left: AttributeValue, right: AttributeValue) -> bool:
@@ -78,11 +78,6 @@ def compare(left: AttributeValue, right: AttributeValue) -> int | None:
 
 
 SCALAR_KEY_TYPES = frozenset(("S", "N", "B"))
-
-
-def sorted_members(kind: str, members: Iterable[str]) -> list[str]:
-    """The members of a set ("SS", "NS" or "BS") in canonical order."""
-    return sorted(members, key=_MEMBER_ORDER[kind])
 
 
 def dump(item: Item) -> bytes:
@@ -197,10 +192,10 @@ def _list(content: Any, value: AttributeValue, depth: int) -> AttributeValue:
 
 def _map_value(content: Any, value: AttributeValue, depth: int) -> AttributeValue:
     if type(content) is not dict:
-        raise _not_a_map(content)
+        raise not_a_map(content)
     if depth >= NESTING_MAX and content:
         raise too_deep()
-    members = _map(content, depth + 1)
+    members = canonical_members(content, depth + 1)
     return value if members is content else {"M": members}
 
 
@@ -220,12 +215,11 @@ _CANONICAL: dict[str, Callable[[Any, AttributeValue, int], AttributeValue]] = {
 TYPES = frozenset(_CANONICAL)
 """The ten type tags."""
 
-_MEMBER_ORDER: dict[str, Callable[[str], Any] | None] = {"SS": None, "NS": number.sort_key, "BS": a2b_base64}
-
 _INVALID = "One or more parameter values were invalid: "
 
 
-def _map(raw: dict[str, Any], depth: int) -> Item:
+def canonical_members(raw: dict[str, Any], depth: int) -> Item:
+    """The canonical form of a map's members at this level of nesting: the argument itself if nothing changes."""
     changed: Item = {}
     for name, value in raw.items():
         if not name or len(name) > _NAME_LENGTH_SAFE:
@@ -343,7 +337,8 @@ def _not_a_list(content: object) -> ApiError:
     return serialization("Unexpected field type")
 
 
-def _not_a_map(content: object) -> ApiError:
+def not_a_map(content: object) -> ApiError:
+    """JSON of another type in place of an attribute map."""
     if type(content) is list:
         return serialization(
             "Unrecognized collection type java.util.Map<java.lang.String, "

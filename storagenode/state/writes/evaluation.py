@@ -3,9 +3,9 @@
 Only the leader evaluates a write, through `Items.evaluate` or the pipeline's fast path. The log holds the outcome, so
 the other replicas just store it. The router has already validated the request and compiled its expressions into encoded
 trees. An item's *body* is its canonical JSON; its *stored* bytes add a header.
-"""
 
-from functools import lru_cache
+An item with many values is not decoded. Its expressions run on excerpts (`trizone/dynamo/expressions/excerpt.py`).
+"""
 
 import msgspec
 import orjson
@@ -17,12 +17,17 @@ from trizone.dynamo.errors import ApiError, condition_failed
 from trizone.dynamo.expressions import condition as conditions
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions import update as updates
+from trizone.dynamo.expressions.excerpt import Reach, dump_excerpt, excerpt_of, reach_of_condition, reach_of_update
+from trizone.dynamo.expressions.growth import growth
 from trizone.dynamo.expressions.lazy_item import LazyItem, view_of
 from trizone.dynamo.indexes import local_entries_size
 from trizone.dynamo.item import ITEM_SIZE_MAX, item_size, update_too_large
 from trizone.dynamo.keys import validate_index_keys
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import AttributeValue, Item, ItemView, dump, load
+
+EXCERPT_BYTES_PER_ACTION = 128
+"""Following one action through an excerpt takes as long as decoding, sizing and encoding this much JSON."""
 
 
 class OldItem(msgspec.Struct, frozen=True):
@@ -92,29 +97,21 @@ def decide_update(update: storage_pb2.Update, old: OldItem, table: Table | None 
     """
     before = old.item()
     values: list[AttributeValue] = orjson.loads(update.values) if update.values else []
-    if update.condition and not conditions.holds(tree.decode_condition(update.condition), before, values):
+    if update.condition and not _holds(update.condition, before, values):
         return Refused(condition_failed(load(old.body) if update.condition_return_old and before else None))
     actions = tree.decode_update(update.tree) if update.tree else ()
     if old.stored is None and not updates.creates_item(actions):
         return Unchanged()
-    # `before` is a dict, or a `LazyItem` that decodes attributes on demand.
-    # The actions work on a dict, which needs only the attributes that they name.
-    named = before if type(before) is dict else {name: before[name] for name in _names(update.tree) if name in before}
     try:
-        result = updates.apply_update(actions, named if before else load(update.key_attributes), values)
+        if isinstance(before, LazyItem):
+            changed = _update_large_item(update, actions, values, old, before)
+        else:
+            changed = _update_item(update, actions, values, old, before or load(update.key_attributes))
+        if table is not None:
+            _check_indexes(table, before, changed)
     except ApiError as error:
         return Refused(error.detached())
-    after: ItemView
-    if type(before) is LazyItem:
-        after, size = before.replacing(named, result.item, old.size)
-    else:
-        after, size = result.item, item_size(result.item)
-    if size > ITEM_SIZE_MAX:
-        return Refused(update_too_large())
-    if table is not None and (refused := _check_indexes(table, before, after, size)) is not None:
-        return refused
-    body = after.dump() if type(after) is LazyItem else dump(result.item)
-    return Changed(body, size, _return_values(update.return_values, old, named, body, result))
+    return changed
 
 
 def decide_write(write: ItemWrite, old: OldItem, table: Table | None) -> Outcome:
@@ -128,21 +125,61 @@ def decide_write(write: ItemWrite, old: OldItem, table: Table | None) -> Outcome
     return decide_delete(write, old) if isinstance(write, storage_pb2.Delete) else decide_check(write, old)
 
 
-@lru_cache(maxsize=1024)
-def _names(update: bytes) -> set[str]:
-    """Return the attributes that an encoded update reads or changes."""
-    return tree.attributes_of(tree.decode_update(update) if update else ())
+def _update_item(
+    update: storage_pb2.Update, actions: tree.Update, values: list[AttributeValue], old: OldItem, item: Item
+) -> Changed:
+    """Apply an update to the whole item, or to the key of a missing one. Raises ApiError."""
+    result = updates.apply_update(actions, item, values)
+    size = item_size(result.item)
+    if size > ITEM_SIZE_MAX:
+        raise update_too_large()
+    body = dump(result.item)
+    return Changed(body, size, _return_values(update.return_values, old, item, body, result))
 
 
-def _check_indexes(table: Table, before: ItemView, after: ItemView, size: int) -> Refused | None:
-    """Refuse an update that sets an invalid index key, or is too large together with its local index entries."""
+def _update_large_item(
+    update: storage_pb2.Update, actions: tree.Update, values: list[AttributeValue], old: OldItem, item: LazyItem
+) -> Changed:
+    """Apply an update to an excerpt of the item, or to all of it if that is cheaper. Raises ApiError."""
+    reach = reach_of_update(update.tree)
+    if _needs_most(actions, reach, item, len(old.stored or b"")):
+        return _update_item(update, actions, values, old, load(old.body))
+    excerpt = excerpt_of(item.encoded, reach, values)
     try:
-        validate_index_keys(table, after, before)
-    except ApiError as error:
-        return Refused(error.detached())
-    if size + local_entries_size(table, after, size) > ITEM_SIZE_MAX:
-        return Refused(update_too_large())
-    return None
+        result = updates.apply_update(actions, excerpt, values)
+    except ApiError:
+        # The stand-ins are smaller than their values, whose size may cause an error that takes precedence.
+        updates.apply_update(actions, {name: item[name] for name in reach.below if name in item}, values)
+        raise
+    size = old.size + growth(actions, excerpt, result, values)
+    if size > ITEM_SIZE_MAX:
+        raise update_too_large()
+    body = dump_excerpt(result.item)
+    if update.return_values == storage_pb2.Update.UPDATED_NEW and _shifts_elements(result):
+        result = msgspec.structs.replace(result, item=load(body))  # its paths may now lead into stand-ins
+    return Changed(body, size, _return_values(update.return_values, old, excerpt, body, result))
+
+
+def _needs_most(actions: tree.Update, reach: Reach, item: LazyItem, length: int) -> bool:
+    """Return whether an update has many actions for an item of this length, or reads or replaces over half of it."""
+    if len(actions) * EXCERPT_BYTES_PER_ACTION > length:
+        return True
+    read = [item.encoded.get(name, b"") for name, below in reach.below.items() if below.is_read]
+    return 2 * sum(map(len, read)) > length
+
+
+def _shifts_elements(result: updates.UpdateResult) -> bool:
+    """Return whether one of an update's several actions has removed an element from a list."""
+    removed = [path for path, value in zip(result.touched, result.values, strict=True) if value is None]
+    return len(result.touched) > 1 and any(isinstance(path.steps[-1], int) for path in removed)
+
+
+def _check_indexes(table: Table, before: ItemView, changed: Changed) -> None:
+    """Raise ApiError if an update has set an invalid index key, or is too large with its local index entries."""
+    after = view_of(changed.body or b"", changed.size)
+    validate_index_keys(table, after, before)
+    if changed.size + local_entries_size(table, after, changed.size) > ITEM_SIZE_MAX:
+        raise update_too_large()
 
 
 def _return_values(mode: int, old: OldItem, before: Item, body: bytes, result: updates.UpdateResult) -> bytes:
@@ -153,11 +190,18 @@ def _return_values(mode: int, old: OldItem, before: Item, body: bytes, result: u
         return old.body
     if mode == storage_pb2.Update.ALL_NEW:
         return body
-    if mode == storage_pb2.Update.UPDATED_OLD:
-        attributes = updates.updated_old(before, result)
-    else:
+    if mode == storage_pb2.Update.UPDATED_NEW:
         attributes = updates.updated_new(result)
-    return dump(attributes) if attributes else b""
+    else:
+        attributes = {} if old.stored is None else updates.updated_old(before, result)
+    return dump_excerpt(attributes) if attributes else b""
+
+
+def _holds(condition: bytes, item: ItemView, values: list[AttributeValue]) -> bool:
+    """Return whether the encoded condition holds for the item."""
+    if type(item) is LazyItem:
+        item = excerpt_of(item.encoded, reach_of_condition(condition), values)
+    return conditions.holds(tree.decode_condition(condition), item, values)
 
 
 def _check_condition(condition: storage_pb2.Condition, old: OldItem) -> Refused | None:
@@ -166,6 +210,6 @@ def _check_condition(condition: storage_pb2.Condition, old: OldItem) -> Refused 
         return None
     before = old.item()
     values: list[AttributeValue] = orjson.loads(condition.values) if condition.values else []
-    if conditions.holds(tree.decode_condition(condition.tree), before, values):
+    if _holds(condition.tree, before, values):
         return None
     return Refused(condition_failed(load(old.body) if condition.return_old and before else None))

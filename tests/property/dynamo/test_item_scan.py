@@ -79,6 +79,17 @@ def test_the_limits_of_digits_names_and_nesting():
     assert not _differences(raws)
 
 
+def test_long_numbers_stay_in_c_up_to_the_limits_of_magnitude_and_precision():
+    texts = [f"{'9' * digits}{'0' * (length - digits)}" for digits in (1, 38, 39) for length in (40, 126, 127)]
+    texts += [f"0.{'0' * zeros}{'9' * digits}" for digits in (1, 38, 39) for zeros in (0, 129, 130)]
+    texts += [f"1{'0' * zeros}.01" for zeros in (35, 36)]
+    raws = [{"a": {"N": sign + text}} for text in texts for sign in ("", "-")]
+    assert not _differences(raws)
+    outcomes = zip(raws, _outcomes(raws, item_scan.scan_nothing), strict=True)
+    valid = [raw for raw, (dumped, _) in outcomes if dumped == values.dump(raw)]
+    assert [raw for raw in raws if not compiled.scan_item(raw)[1]] == valid
+
+
 def test_only_unusual_values_are_left_to_python_and_no_reference_leaks():
     unusual = {"N": "1.50"}
     raw = {"s": {"S": "é"}, "l": {"L": [{"N": "12"}]}, "n": unusual}

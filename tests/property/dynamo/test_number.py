@@ -1,6 +1,7 @@
 """Numbers against exact fractions: texts, arithmetic, and the order of their encoding."""
 
 import itertools
+from decimal import Decimal, InvalidOperation
 from fractions import Fraction
 
 import pytest
@@ -33,6 +34,17 @@ def fits(value: Fraction) -> bool:
 @given(written_numbers)
 def test_normalising_keeps_the_value(text: str) -> None:
     assert Fraction(number.normalise(text)) == Fraction(text)
+
+
+def test_every_short_text_of_digits_points_and_signs() -> None:
+    for text in ("".join(each) for length in range(7) for each in itertools.product("01.-", repeat=length)):
+        try:
+            value = Decimal(text)
+        except InvalidOperation:
+            with pytest.raises(ApiError, match="cannot be converted"):
+                number.normalise(text)
+        else:
+            assert number.normalise(text) == (f"{value.normalize():f}" if value else "0")
 
 
 @given(written_numbers)

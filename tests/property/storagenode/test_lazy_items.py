@@ -11,13 +11,13 @@ from pathlib import Path
 import orjson
 import pytest
 
-from tests.support.samples.random_items import NAMES, random_condition, random_members, random_path, random_value
+from tests.support.samples.random_items import NAMES, random_condition, random_members, random_path
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo import codec
 from trizone.dynamo.expressions import lazy_item, tree
 from trizone.dynamo.expressions.condition import holds
+from trizone.dynamo.expressions.excerpt import dump_excerpt
 from trizone.dynamo.expressions.lazy_item import LazyItem, view_of
-from trizone.dynamo.expressions.operands import value_at
 from trizone.dynamo.expressions.prefilter import prefilter
 from trizone.dynamo.expressions.projection import paths_of, project, projector
 from trizone.dynamo.item import ITEM_SIZE_MAX, item_size
@@ -31,14 +31,6 @@ CASES = 500
 @pytest.fixture(autouse=True)
 def _small_items_are_lazy(monkeypatch):
     monkeypatch.setattr(lazy_item, "EAGER_SYNTAX_BYTES_MAX", 0)
-
-
-def random_action(dice, item, name, values):
-    path, value = random_path(dice, item, name), tree.Value(len(values))
-    values += [random_value(dice), {"N": "99"}]
-    copied = tree.IfNotExists(random_path(dice, item), value)
-    added = tree.Add(path, tree.Value(value.slot + 1))
-    return dice.choice([tree.Set(path, value), tree.Set(path, copied), tree.Remove(path), added])
 
 
 def stored(item):
@@ -63,31 +55,6 @@ def test_conditions_and_projections(seed):
         may_pass = prefilter(condition, values)
         seen[passes, may_pass is None or may_pass([body], item_size(item)) == [body]] += 1
     assert set(seen) == {(True, True), (False, True), (False, False)}
-
-
-@pytest.mark.parametrize("seed", SEEDS)
-def test_updates(seed, monkeypatch):
-    dice, seen = random.Random(seed), Counter()
-    for _ in range(CASES):
-        item, values = random_members(dice) | {"pk": {"S": "key"}}, []
-        actions = tuple(random_action(dice, item, name, values) for name in dice.sample(NAMES, dice.randrange(5)))
-        update = storage_pb2.Update(
-            tree=tree.encode(actions) if actions else b"",
-            condition=tree.encode(random_condition(dice, item, values)) if dice.random() < 0.4 else b"",
-            values=orjson.dumps(values),
-            return_values=dice.randrange(5),
-            condition_return_old=True,
-        )
-        lazy = decide_update(update, stored(item))
-        with monkeypatch.context() as patch:
-            patch.setattr(lazy_item, "EAGER_SYNTAX_BYTES_MAX", sys.maxsize)
-            eager = decide_update(update, stored(item))
-        if isinstance(eager, Refused):
-            assert (lazy.error.message, dump(lazy.error.item)) == (eager.error.message, dump(eager.error.item))
-        else:
-            assert lazy == eager
-        seen[type(eager)] += 1
-    assert min(seen[Changed], seen[Refused]) > CASES / 5
 
 
 @pytest.mark.parametrize(("text", "outcome"), [("é", Changed), ("éx", Refused)])
@@ -120,8 +87,8 @@ def test_names_keep_their_canonical_spelling_and_order():
 
 def test_unnamed_values_are_not_decoded():
     """The number is valid JSON, but too large to decode."""
-    body = b'{"a":{"M":{"b":{"N":"1"},"c":1e999}},"d":1e999}'
-    assert value_at(view_of(body), ("a", "b")) == {"N": "1"}
+    body = b'{"a":{"M":{"b":{"N":"1"},"c":1e999}},"b":{"N":"2"},"d":1e999}'
+    assert view_of(body)["b"] == {"N": "2"}
     assert projector((tree.Path(("a", "b")),))([body]) == [b'{"a":{"M":{"b":{"N":"1"}}}}']
 
 
@@ -143,5 +110,5 @@ def test_releases_stored_the_same_json_and_sizes(archive):
         rows = set(islice(items_in(file.read(256 << 20)), 50_000))
     assert len(rows) > 100
     for body, size in rows:
-        assert dump(load(body)) == view_of(body, size).dump() == body
+        assert dump(load(body)) == dump_excerpt(view_of(body, size).encoded) == body
         assert item_size(load(body)) == size

@@ -12,6 +12,7 @@ from trizone.dynamo.expressions.compile import compile_expressions
 from trizone.dynamo.expressions.operands import value_of
 from trizone.dynamo.expressions.tree import ListAppend, Path
 from trizone.dynamo.expressions.update import apply_update
+from trizone.dynamo.item_scan import scan_nothing
 from trizone.formats import json_size
 from trizone.router.apis.dynamodb import DYNAMODB
 from trizone.router.core.json_protocol import MEMBERS_MAX
@@ -65,6 +66,7 @@ def test_items_and_wrong_types_are_left_to_the_later_checks():
 @pytest.fixture
 def sized_lists(monkeypatch):
     """The lists whose size was computed."""
+    monkeypatch.setattr(sizes, "scan_item", scan_nothing)  # the C extension would size them unseen
     lists, size_of = [], sizes._SIZES["L"]
     monkeypatch.setitem(sizes._SIZES, "L", lambda content: lists.append(content) or size_of(content))
     return lists

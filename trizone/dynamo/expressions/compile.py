@@ -23,7 +23,7 @@ from trizone.dynamo.expressions.search_condition import search_slots
 from trizone.dynamo.expressions.shape import check_condition, check_projection, check_update
 from trizone.dynamo.expressions.tree import Condition, Projection, Update, encode
 from trizone.dynamo.expressions.update_size import UpdateSize
-from trizone.dynamo.item import value_size
+from trizone.dynamo.item import sized_item
 from trizone.dynamo.reasons import Reason
 from trizone.dynamo.sized_cache import SizedCache
 from trizone.dynamo.values import AttributeValue, canonical_value
@@ -292,15 +292,15 @@ def _check_value_names(values: Mapping[str, Any]) -> None:
 
 def _canonical_values(values: Mapping[str, Any]) -> list[AttributeValue]:
     try:
-        slots = list(map(canonical_value, values.values()))
+        canonical, size = sized_item(dict(values))
     except ApiError:
         # Repeat the work value by value, to name the faulty placeholder in the error.
         for key, value in values.items():
             _check_value(key, value)
         raise
-    if sum(map(value_size, slots)) > VALUES_SIZE_MAX:
+    if size - sum(map(len, values)) > VALUES_SIZE_MAX:
         raise request_validation("ExpressionAttributeValues exceeds max size")
-    return slots
+    return list(canonical.values())
 
 
 def _check_value(key: str, value: Any) -> None:

@@ -10,7 +10,6 @@ from typing import Any
 
 from trizone.dynamo import number
 from trizone.dynamo.errors import ApiError, validation
-from trizone.dynamo.expressions.lazy_item import LazyItem
 from trizone.dynamo.expressions.tree import Arithmetic, IfNotExists, ListAppend, Operand, Path, Size, Value
 from trizone.dynamo.item import ITEM_SIZE_MAX, update_too_large
 from trizone.dynamo.values import AttributeValue, ItemView
@@ -21,12 +20,7 @@ def value_at(item: ItemView, steps: Sequence[str | int]) -> AttributeValue | Non
     name: Any = steps[0]
     if len(steps) == 1:
         return item.get(name)
-    value: Any
-    # A `LazyItem` decodes on demand, and `container` avoids decoding all of a large map for one member.
-    if type(item) is LazyItem and type(steps[1]) is str:
-        value = item.container(name)
-        return value_at(value["M"], steps[1:]) if value and "M" in value else None
-    value = item.get(name)
+    value: Any = item.get(name)
     for step in steps[1:]:
         if value is None:
             return None

@@ -1,6 +1,6 @@
 """Extracts the part of an item that a projection names.
 
-`project` takes a decoded item or a `LazyItem`, whose `container` leaves a large map's members undecoded.
+`project` takes a decoded item, or an excerpt that has its paths (`excerpt.py`).
 A `projector` takes stored JSON and decodes no value: it opens the containers on the paths, and copies what they hold.
 """
 
@@ -10,7 +10,6 @@ from typing import Any
 
 from msgspec import Raw
 
-from trizone.dynamo.expressions.lazy_item import LazyItem
 from trizone.dynamo.expressions.stored_values import AttributePicker, dump_encoded, open_value
 from trizone.dynamo.expressions.tree import Path, Projection, decode_projection
 from trizone.dynamo.values import AttributeValue, Item, ItemView
@@ -69,7 +68,7 @@ def _members(wanted: _Wanted, members: Mapping[str, Any]) -> Item:
             continue
         if (below := wanted[name]) is None:
             found[name] = members[name]
-        elif part := _part(below, members.container(name) if type(members) is LazyItem else members[name]):
+        elif part := _part(below, members[name]):
             found[name] = part
     return found
 

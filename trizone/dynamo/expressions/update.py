@@ -9,23 +9,24 @@ from typing import Any
 
 import msgspec
 
-from trizone.dynamo import number
+from trizone.dynamo import number, sets
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.expressions.operands import incorrect_type, value_at, value_of
 from trizone.dynamo.expressions.projection import project
 from trizone.dynamo.expressions.tree import Action, Add, Path, Remove, Set, Update
-from trizone.dynamo.item import ITEM_SIZE_MAX, update_too_large, value_depth, value_size
-from trizone.dynamo.values import NESTING_MAX, AttributeValue, Item, sorted_members, too_deep
+from trizone.dynamo.item import ITEM_SIZE_MAX, is_too_deep, update_too_large, value_size
+from trizone.dynamo.values import AttributeValue, Item, too_deep
 
 # Up to this many actions cannot build a huge result, so their sizes are not tracked.
 _FEW_ACTIONS = 3
 
 
 class UpdateResult(msgspec.Struct, frozen=True):
-    """The item after an update, and the paths that it named."""
+    """The item after an update, the paths that it named, and the value that each was given, or None if it has none."""
 
     item: Item
     touched: tuple[Path, ...]
+    values: Sequence[AttributeValue | None]
 
 
 def apply_update(tree: Update, item: Item, values: Sequence[AttributeValue]) -> UpdateResult:
@@ -39,7 +40,7 @@ def apply_update(tree: Update, item: Item, values: Sequence[AttributeValue]) -> 
     results = [_result(action, item, values) for action in tree] if few else _bounded_results(tree, item, values)
     paths = tuple([action.path for action in tree])
     if (changed := _with_top_level_values(item, paths, results)) is not None:
-        return UpdateResult(changed, paths)
+        return UpdateResult(changed, paths, results)
     for action in tree:
         _check_place(action.path, item)
     for action, result in zip(tree, results, strict=True):
@@ -52,7 +53,7 @@ def apply_update(tree: Update, item: Item, values: Sequence[AttributeValue]) -> 
             draft.put(action.path.steps, result)
         elif isinstance(action, Remove) or value_at(item, action.path.steps) is not None:
             draft.remove(action.path.steps)
-    return UpdateResult(draft.finish(), paths)
+    return UpdateResult(draft.finish(), paths, results)
 
 
 def _with_top_level_values(item: Item, paths: Sequence[Path], results: Sequence[AttributeValue | None]) -> Item | None:
@@ -120,15 +121,14 @@ def _added(current: AttributeValue | None, addend: AttributeValue, legacy: bool)
         return {"N": number.add(current["N"], content)}
     if kind == "L":
         return {"L": current["L"] + content}
-    return {kind: sorted_members(kind, {*current[kind], *content})}
+    return {kind: sets.union(kind, current[kind], content)}
 
 
 def _without(current: AttributeValue, members: AttributeValue, legacy: bool) -> AttributeValue | None:
     ((kind, content),) = members.items()
     if kind not in current:
         raise _mismatch(legacy)
-    gone = set(content)
-    left = [member for member in current[kind] if member not in gone]
+    left = sets.difference(kind, current[kind], content)
     return {kind: left} if left else None
 
 
@@ -149,7 +149,7 @@ def _check_place(path: Path, item: Item) -> None:
 def _check_depth(path: Path, value: AttributeValue) -> None:
     """A nested value must not make the document exceed the depth limit."""
     above = len(path.steps) - 1
-    if above and above + value_depth(value) > NESTING_MAX:
+    if above and is_too_deep(value, above):
         raise too_deep()
 
 
