@@ -19,8 +19,8 @@ type Invalid = dict[int, ApiError]
 _EXPRESSIONS = frozenset({"ConditionExpression", "UpdateExpression", "ProjectionExpression"})
 
 
-def compile_action(operation: str, parameters: dict[str, Any], member: str) -> tuple[Compiled, Item]:
-    """The expressions of an action and its "Item" or "Key", checked as for the single `operation`. Raises ApiError.
+def compile_action(operation: str, parameters: dict[str, Any]) -> Compiled:
+    """The expressions of an action, checked as for the single `operation`. Raises ApiError.
 
     Unlike a single operation, an action without an expression may carry placeholders.
     """
@@ -32,7 +32,15 @@ def compile_action(operation: str, parameters: dict[str, Any], member: str) -> t
         check_placeholders(parameters.get("ExpressionAttributeNames"), parameters.get("ExpressionAttributeValues"))
         expressions = {}
     try:
-        return compile_request(operation, expressions), canonical_item(parameters[member])
+        return compile_request(operation, expressions)
+    except ApiError as error:
+        raise in_current_wording(error) from None
+
+
+def action_key(parameters: dict[str, Any]) -> Item:
+    """The canonical form of an action's key. Raises ApiError."""
+    try:
+        return canonical_item(parameters["Key"])
     except ApiError as error:
         raise in_current_wording(error) from None
 

@@ -19,11 +19,11 @@ from trizone.cluster.failures import error_of
 from trizone.cluster.requests.call import TableLockedError
 from trizone.cluster.requests.writes import PlainPut
 from trizone.cluster.runtime.json_steps import encoded_each
-from trizone.cluster.runtime.steps import Steps, map_steps
+from trizone.cluster.runtime.steps import Steps
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, in_doubt, validation
 from trizone.dynamo.indexes import check_put_size
-from trizone.dynamo.item import ITEM_SIZE_MAX, item_size, item_too_large
+from trizone.dynamo.item import ITEM_SIZE_MAX, item_too_large
 from trizone.dynamo.keys import key_of, row_key, validate_index_keys, validate_key
 from trizone.dynamo.table import Table
 from trizone.dynamo.values import Item, canonical_item, dump
@@ -34,6 +34,7 @@ from trizone.router.core.context import RequestContext
 from trizone.router.core.plan import Call, Plan, Work
 from trizone.router.core.replies import retryable
 from trizone.router.core.request_weight import FIRST_TABLE, MEMBER_WEIGHT, Weight
+from trizone.router.items.large_values import sized_item_in_steps
 from trizone.router.items.tables import with_tables
 from trizone.router.transactions.requests import partition_id
 
@@ -47,7 +48,7 @@ _DONE = storage_pb2.ActionResult()
 
 
 class _Write(msgspec.Struct):
-    """One member: a put of `item`, or a delete of the item with that key."""
+    """One member: a put of `item`, or a delete of the item with that key. Once it is encoded, only its key stays."""
 
     raw: dict[str, Any]
     item: Item
@@ -109,10 +110,14 @@ def _plan(body: dict[str, Any], context: RequestContext) -> Steps[Plan]:
 def _writes(name: str, members: list[dict[str, Any]]) -> Steps[list[_Write]]:
     if not members:
         raise validation(f"The batch write request list for a table cannot be null or empty: {name}")
-    return map_steps(_write, members)
+    writes = []
+    for member in members:
+        writes.append((yield from _write(member)))
+        yield
+    return writes
 
 
-def _write(member: dict[str, Any]) -> _Write:
+def _write(member: dict[str, Any]) -> Steps[_Write]:
     if ("PutRequest" in member) is ("DeleteRequest" in member):
         raise validation(
             "Supplied AttributeValue has more than one datatypes set, "
@@ -120,8 +125,7 @@ def _write(member: dict[str, Any]) -> _Write:
         )
     if "DeleteRequest" in member:
         return _Write(member, canonical_item(member["DeleteRequest"]["Key"]), False, 0)
-    item = canonical_item(member["PutRequest"]["Item"])
-    size = item_size(item)
+    item, size = yield from sized_item_in_steps(member["PutRequest"]["Item"])
     if size > ITEM_SIZE_MAX:
         raise item_too_large()
     return _Write(member, item, True, size)
@@ -146,6 +150,7 @@ def _places(table: Table, writes: list[_Write], first: int, seen: set[tuple[int,
             raise validation("Provided list of item keys contains duplicates")
         seen.add(place)
         places.append(_WriteTarget(index, table, row, write, dump(write.item) if write.put else b""))
+        write.item = key_of(table, write.item)  # frees a normalised copy in this step, and not all of them at the end
         yield
     return places
 
@@ -264,7 +269,7 @@ def _count(part: _Written, table: Table, write: _Write, reply: storage_pb2.Write
     """Add one member's result to its table's totals."""
     part.cost += write_cost(reply, table)
     if table.local_indexes:
-        metrics = collection(table, key_of(table, write.item), reply.collection_size)
+        metrics = collection(table, write.item, reply.collection_size)
         part.collections[dump(metrics["ItemCollectionKey"]).decode()] = metrics
 
 

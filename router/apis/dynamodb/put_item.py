@@ -8,15 +8,17 @@ from typing import Any
 
 from trizone.api.members import one_item
 from trizone.cluster.requests.writes import PlainPut
+from trizone.cluster.runtime.steps import Steps
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, in_envelope
+from trizone.dynamo.expressions.compile import Compiled
 from trizone.dynamo.expressions.key_rules import check_key_paths
 from trizone.dynamo.expressions.request import compile_request
 from trizone.dynamo.indexes import check_put_size
-from trizone.dynamo.item import ITEM_SIZE_MAX, item_size, item_too_large
+from trizone.dynamo.item import ITEM_SIZE_MAX, item_too_large, sized_item
 from trizone.dynamo.keys import row_key, validate_index_keys, validate_item_key
 from trizone.dynamo.table import Table
-from trizone.dynamo.values import canonical_item, dump
+from trizone.dynamo.values import Item, dump
 from trizone.router.access.permissions import on_item
 from trizone.router.core.api import OperationSpec
 from trizone.router.core.conditions import check_return_values, wire_condition
@@ -25,23 +27,33 @@ from trizone.router.core.context import RequestContext
 from trizone.router.core.plan import Call, Plan, Single
 from trizone.router.core.replies import write_body
 from trizone.router.core.request_weight import FEW_CALLS
+from trizone.router.items.large_values import sized_item_in_steps
 from trizone.router.items.tables import with_table
 
 
 def plan(body: dict[str, Any], context: RequestContext) -> Plan:
     """Validate a PutItem request and return its plan. Raises ApiError."""
+    if context.is_large:
+        return context.plan_in_steps(_plan_in_steps(body, context))
     try:
-        return _plan(body, context)
+        return _plan(body, context, compile_request("PutItem", body), *sized_item(body["Item"]))
     except ApiError as error:
         raise in_envelope(error) from None  # DynamoDB prefixes some texts with "1 validation error detected"
 
 
-def _plan(body: dict[str, Any], context: RequestContext) -> Plan:
-    """Run the checks that need no table, and then look the table up, so that their errors come first."""
-    compiled = compile_request("PutItem", body)
-    item = canonical_item(body["Item"])
+def _plan_in_steps(body: dict[str, Any], context: RequestContext) -> Steps[Plan]:
+    try:
+        compiled = compile_request("PutItem", body)
+        item, size = yield from sized_item_in_steps(body["Item"])
+        yield
+        return _plan(body, context, compiled, item, size)
+    except ApiError as error:
+        raise in_envelope(error) from None
+
+
+def _plan(body: dict[str, Any], context: RequestContext, compiled: Compiled, item: Item, size: int) -> Plan:
+    """Finish the checks that need no table, and then look the table up, so that their errors come first."""
     check_return_values(body)
-    size = item_size(item)
 
     def for_table(table: Table) -> Plan:
         """Check the item against the table's keys and indexes, and build the call that writes it."""

@@ -27,6 +27,7 @@ from trizone.router.core.request_weight import Weight
 from trizone.router.items.tables import with_tables
 from trizone.router.items.transaction_checks import (
     Invalid,
+    action_key,
     check_items_once,
     check_regions,
     compile_action,
@@ -73,7 +74,7 @@ def _plan(body: dict[str, Any], context: RequestContext) -> Steps[Plan]:
 
 def _get(member: dict[str, Any]) -> _Get:
     parameters = member["Get"]
-    return _Get(parameters["TableName"], *compile_action("GetItem", parameters, "Key"))
+    return _Get(parameters["TableName"], compile_action("GetItem", parameters), action_key(parameters))
 
 
 def _reads(gets: Sequence[_Get], tables: dict[str, Table]) -> list[Read]:

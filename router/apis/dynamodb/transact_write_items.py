@@ -13,9 +13,9 @@ import orjson
 
 from trizone.api.members import transaction_items
 from trizone.cluster.runtime.json_steps import encoded_each
-from trizone.cluster.runtime.steps import Steps, map_steps
+from trizone.cluster.runtime.steps import Steps
 from trizone.cluster.wire import storage_pb2
-from trizone.dynamo.errors import ApiError, validation
+from trizone.dynamo.errors import ApiError, in_current_wording, validation
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.compile import Compiled
 from trizone.dynamo.expressions.key_rules import check_key_paths, check_update_keys
@@ -31,9 +31,11 @@ from trizone.router.core.consumed import body_of, is_brief
 from trizone.router.core.context import RequestContext
 from trizone.router.core.plan import Plan, Work
 from trizone.router.core.request_weight import Weight
+from trizone.router.items.large_values import sized_item_in_steps, with_canonical_values
 from trizone.router.items.tables import with_tables
 from trizone.router.items.transaction_checks import (
     Invalid,
+    action_key,
     check_items_once,
     check_regions,
     compile_action,
@@ -73,7 +75,10 @@ def plan(body: dict[str, Any], context: RequestContext) -> Plan:
 
 def _plan(body: dict[str, Any], context: RequestContext) -> Steps[Plan]:
     check_regions("TransactWriteItems", body, context.region)
-    actions = yield from map_steps(_action, body["TransactItems"])
+    actions = []
+    for member in body["TransactItems"]:
+        actions.append((yield from _action(member, is_large=context.is_large)))
+        yield
     if (size := sum([action.size for action in actions])) > PAYLOAD_SIZE_MAX:
         raise validation(f"Transaction payload size cannot exceed 4MB. Payload Size: {size}")
 
@@ -122,17 +127,30 @@ def identity_of(context: RequestContext, token: str | None, payload: object) -> 
 # --- checks without the table ---
 
 
-def _action(member: dict[str, Any]) -> _Action:
+def _action(member: dict[str, Any], *, is_large: bool) -> Steps[_Action]:
     if len(member) > 1:  # shape validation has dropped null and unknown members
         raise validation("TransactItems can only contain one of Check, Put, Update or Delete")
     ((kind, parameters),) = member.items()
-    compiled, item = compile_action(_SINGLE[kind], parameters, "Item" if kind == "Put" else "Key")
+    compiled = compile_action(_SINGLE[kind], (yield from with_canonical_values(parameters)) if is_large else parameters)
+    if kind == "Put":
+        item, size = yield from _item_of(parameters)
+    else:
+        item = action_key(parameters)
+        size = item_size(item)
     if compiled.update is not None and compiled.update_size > ITEM_SIZE_MAX:
         raise update_too_large()
-    size = item_size(item)
-    if kind == "Put" and size > ITEM_SIZE_MAX:
-        raise item_too_large()
     return _Action(kind, parameters, compiled, item, size, size + sum(map(value_size, compiled.values)))
+
+
+def _item_of(put: dict[str, Any]) -> Steps[tuple[Item, int]]:
+    """Return a put's canonical item and its size. Raises ApiError."""
+    try:
+        item, size = yield from sized_item_in_steps(put["Item"])
+    except ApiError as error:
+        raise in_current_wording(error) from None
+    if size > ITEM_SIZE_MAX:
+        raise item_too_large()
+    return item, size
 
 
 # --- checks against the table ---

@@ -83,6 +83,12 @@ BODIES = {
     "BatchExecuteStatement": lambda dice: {"Statements": _some(dice, _statement)},
     "ExecuteTransaction": lambda dice: {"TransactStatements": _some(dice, _statement)},
     "PutItem": lambda dice: {"TableName": _table(dice), "Item": _item(dice)},
+    "UpdateItem": lambda dice: {
+        "TableName": _table(dice),
+        "Key": _key(dice),
+        "UpdateExpression": "SET c = :v, d = :w",
+        "ExpressionAttributeValues": {":v": dice.choice(VALUES), ":w": dice.choice(VALUES)},
+    },
 }
 
 

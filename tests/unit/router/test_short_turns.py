@@ -45,7 +45,11 @@ def _get(number):
     }
 
 
+NUMBERS = [f"{number * 7919 % 20_011}.50" for number in range(20_000)]
+NUMBER_LIST = {"L": [{"N": text} for text in NUMBERS]}
 LARGE = [
+    ("PutItem", {"TableName": "composite", "Item": KEYS[0] | {"v": NUMBER_LIST}}),
+    ("PutItem", {"TableName": "composite", "Item": KEYS[0] | {"v": {"NS": NUMBERS}}}),
     ("BatchWriteItem", {"RequestItems": {"composite": [{"PutRequest": {"Item": item}} for item in ITEMS]}}),
     ("TransactWriteItems", {"TransactItems": [{"Put": {"TableName": "composite", "Item": item}} for item in ITEMS]}),
     ("TransactWriteItems", {"TransactItems": [_check(number) for number in range(25)]}),
@@ -94,6 +98,18 @@ async def test_no_turn_takes_a_large_share_of_a_request(operation, body):
         times.append(time.thread_time())
     assert answer.result().status == 200, answer.result().body
     assert max(after - before for before, after in pairwise(times)) < (times[-1] - times[0]) / 3
+
+
+async def test_no_garbage_collection_visits_a_large_body():
+    gateway = _gateway()
+    puts = [{"PutRequest": {"Item": key | {"v": {"L": [{"N": "1"}] * 8000}}}} for key in KEYS]
+    await _send(gateway, "BatchWriteItem", {"RequestItems": {"composite": puts[:1]}})  # imports the operation
+    gc.collect()
+    usual, collections = gc.get_threshold(), gc.get_stats()[0]["collections"]
+    assert (await _send(gateway, "BatchWriteItem", {"RequestItems": {"composite": puts}})).status == 200
+    assert gc.get_stats()[0]["collections"] - collections <= 1  # one may follow the request, and finds little
+    assert (await _send(gateway, "BatchWriteItem", {"RequestItems": {"missing": puts}})).status == 400
+    assert gc.get_threshold() == usual
 
 
 @pytest.mark.parametrize(
