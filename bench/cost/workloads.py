@@ -22,6 +22,9 @@ LISTS: Final = 20
 LIST_ITEMS: Final = 20
 LIST_ITEM_BYTES: Final = 160
 BATCH_ITEMS: Final = 25
+CLAUSES: Final = 40
+COLLECTIONS: Final = 8
+MEMBERS: Final = 500
 INDEXED_ATTRIBUTES: Final = ("author", "day")
 
 type Json = dict[str, Any]
@@ -109,6 +112,35 @@ class Requests:
     def transaction(self) -> bytes:
         puts = [{"Put": {"TableName": "plain", "Item": self._item(self._existing_key())}} for _ in range(2)]
         return self._request("TransactWriteItems", ClientRequestToken=self._token(), TransactItems=puts)
+
+    def update_clauses(self) -> bytes:
+        numbers = range(CLAUSES)
+        return self._request(
+            "UpdateItem",
+            TableName="plain",
+            Key=_key(f"record-{next(self._numbers) % COLLECTIONS}"),
+            UpdateExpression="SET " + ", ".join(f"#a{number} = :v{number}" for number in numbers),
+            ExpressionAttributeNames={f"#a{number}": f"field{number}" for number in numbers},
+            ExpressionAttributeValues={f":v{number}": {"S": self._token()} for number in numbers},
+        )
+
+    def update_collections(self) -> bytes:
+        """Return a small change to a large set, list and map. The first requests put the items that have them."""
+        number = next(self._numbers)
+        key, members = _key(f"collections-{number % COLLECTIONS}"), [str(2 * each) for each in range(MEMBERS)]
+        if number < COLLECTIONS:
+            values = {member: {"N": member} for member in members}
+            collections = {"ids": {"NS": members}, "events": {"L": list(values.values())}, "totals": {"M": values}}
+            return self._request("PutItem", TableName="plain", Item=key | collections)
+        new = str(2 * number + 1)
+        return self._request(
+            "UpdateItem",
+            TableName="plain",
+            Key=key,
+            UpdateExpression="ADD ids :id SET events = list_append(events, :event), totals.newest = :n",
+            ConditionExpression="size(events) > :n",
+            ExpressionAttributeValues={":id": {"NS": [new]}, ":event": {"L": [{"N": new}]}, ":n": {"N": new}},
+        )
 
     def _batches(self, table: str, items: list[Json]) -> Iterator[bytes]:
         for start in range(0, len(items), BATCH_ITEMS):
@@ -208,5 +240,7 @@ WORKLOADS: Final = {
     "wide-projected-get": Workload(Requests.projected_get, waves=5, setup=WIDE),
     "wide-batch-get-20": Workload(partial(Requests.batch_get, keys=20), waves=2, pause_s=0.05, setup=WIDE),
     "wide-batch-get-100": Workload(partial(Requests.batch_get, keys=100), 8, waves=2, pause_s=0.05, setup=WIDE),
+    "wide-update-clauses": Workload(Requests.update_clauses, COLLECTIONS, waves=4, setup=WIDE),
+    "wide-update-collections": Workload(Requests.update_collections, COLLECTIONS, waves=4, setup=WIDE),
 }
 """They run in this order on a cluster for each setup. Add new ones at the end, where they change no other counts."""
