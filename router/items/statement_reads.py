@@ -8,6 +8,7 @@ DynamoDB divides a statement differently, into *key reads*. They give its errors
 statement with several runs `in_key_order`, and its NextToken records that.
 """
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
@@ -31,7 +32,7 @@ from trizone.api.partiql.statements import Select
 from trizone.cluster.cost import item_cost, read_size
 from trizone.cluster.failures import error_of
 from trizone.cluster.key_range import ALL_KEYS
-from trizone.cluster.runtime.steps import at_once
+from trizone.cluster.runtime.steps import Steps, at_once
 from trizone.cluster.wire import storage_pb2
 from trizone.dynamo.errors import ApiError, unusable_index, validation
 from trizone.dynamo.expressions import tree
@@ -82,8 +83,7 @@ def plan_read(
 
     async def run() -> bytes:
         page, number = await _read_pages(read, Page(body.get("Limit", 0), brief=is_brief(body)), context)
-        steps = columns.rows(select, page.items)
-        rows = await context.steps.run(steps) if columns.has_columns(select) else at_once(steps)
+        rows = await convert_rows(columns.rows(select, page.items), [select], context)
         return _body(read, page, rows, number, body)
 
     return Work(run)
@@ -325,6 +325,12 @@ def projection_of(select: Select) -> bytes:
     """The projection for a Get of the item."""
     projection = columns.node_projection(select)
     return b"" if projection is None else tree.encode(projection)
+
+
+async def convert_rows[Result](steps: Steps[Result], statements: Iterable[object], context: RequestContext) -> Result:
+    """Run the steps that make the statements' rows. Others are served meanwhile if items must become columns."""
+    is_costly = any(isinstance(each, Select) and columns.has_columns(each) for each in statements)
+    return await context.steps.run(steps) if is_costly else at_once(steps)
 
 
 def row_of(select: Select, item: bytes) -> bytes:

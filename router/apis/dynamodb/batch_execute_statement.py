@@ -28,7 +28,7 @@ from trizone.router.core.plan import Call, Plan, StalePlanError, Work
 from trizone.router.core.request_weight import STATEMENT_TABLE, Weight
 from trizone.router.items.statement_errors import statement_error
 from trizone.router.items.statement_members import STATEMENTS_LARGE_BYTES, parse_statements, statement_items
-from trizone.router.items.statement_reads import projection_of, row_of, selected_row
+from trizone.router.items.statement_reads import convert_rows, projection_of, row_of, selected_row
 from trizone.router.items.statement_writes import EXISTS_ALONE, StatementWrite, write_of
 from trizone.router.tables.table_lookup import own_table_name
 
@@ -70,7 +70,7 @@ def _plan(body: dict[str, Any], context: RequestContext) -> Steps[Plan]:
         await context.compute(_prepare_all(members, context))
         _check_distinct(members)
         await _carry_out(members, context)
-        return _answer(members, body)
+        return await convert_rows(_answer(members, body), [each.statement for each in members], context)
 
     return Work(run)
 
@@ -176,8 +176,8 @@ async def _carry_out(members: list[_Member], context: RequestContext) -> None:
 # --- the answer ---
 
 
-def _answer(members: list[_Member], body: dict[str, Any]) -> bytes:
-    responses = b",".join(map(_response, members))
+def _answer(members: list[_Member], body: dict[str, Any]) -> Steps[bytes]:
+    responses = b",".join((yield from map_steps(_response, members)))
     capacity = _consumed(members, body.get("ReturnConsumedCapacity", "NONE"))
     shown = b',"ConsumedCapacity":' + orjson.dumps(capacity) if capacity else b""
     return b'{"Responses":[%b]%b}' % (responses, shown)

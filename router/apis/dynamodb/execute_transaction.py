@@ -14,7 +14,7 @@ from trizone.api.partiql.parse import Parsed, check_total_tokens, parse
 from trizone.api.partiql.statements import Delete, Select, Statement, Update, is_read, source_of
 from trizone.cluster.cost import read_size
 from trizone.cluster.runtime.json_steps import encoded_each
-from trizone.cluster.runtime.steps import Steps
+from trizone.cluster.runtime.steps import Steps, map_steps
 from trizone.dynamo.errors import ApiError, resource_not_found, transaction_canceled, validation
 from trizone.dynamo.reasons import Reason
 from trizone.dynamo.table import Table
@@ -28,7 +28,7 @@ from trizone.router.core.context import RequestContext
 from trizone.router.core.plan import Plan, Work, carry_out
 from trizone.router.core.request_weight import STATEMENT_TABLE, Weight
 from trizone.router.items.statement_members import STATEMENTS_LARGE_BYTES, parse_statements, statement_items
-from trizone.router.items.statement_reads import projection_of, row_of, selected_row
+from trizone.router.items.statement_reads import convert_rows, projection_of, row_of, selected_row
 from trizone.router.items.statement_writes import DUPLICATE, StatementWrite, write_of
 from trizone.router.items.transaction_checks import Invalid, check_items_once, raise_invalid
 from trizone.router.tables.strong import check_transactional
@@ -133,7 +133,8 @@ def _plan_reads(
 
     async def run() -> bytes:
         items = await read_together(context, reads)
-        rows = [row_of(select, item.item) for select, item in zip(selects, items, strict=True)]
+        steps = map_steps(lambda index: row_of(selects[index], items[index].item), range(len(items)))
+        rows = await convert_rows(steps, selects, context)
         shown = b",".join([b'{"Item":%b}' % row if row else b"{}" for row in rows])
         capacity = read_capacity(reads, list(map(read_size, items)), body.get("ReturnConsumedCapacity"))
         return body_of(b',"Responses":[%b]' % shown, capacity)

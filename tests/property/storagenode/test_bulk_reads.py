@@ -207,6 +207,17 @@ def test_a_long_filter_takes_many_steps_on_the_rows_as_they_were_read(rows, elem
     assert page.items == list(map(dump, items))
 
 
+def test_a_large_transaction_is_projected_in_steps_from_the_rows_of_one_moment():
+    leader = filled(item("a", sk, v={"S": "x" * 400_000}, n={"N": "1"}) for sk in range(5))
+    gets = [storage_pb2.Get(key=key("a", sk), projection=tree.encode((tree.Path(("n",)),))) for sk in range(6)]
+    found = leader.partition.transact_get(storage_pb2.TransactGet(gets=gets))
+    assert not found.step()
+    leader.put(item("a", 4, n={"N": "2"}))
+    leader.apply()
+    assert found.step()
+    assert [each.item.item for each in found.reply.reads] == [b'{"n":{"N":"1"}}'] * 5 + [b""]
+
+
 def test_a_slice_of_a_stream_is_bounded_by_the_rows_that_it_reads():
     leader = Leader(table=streamed("KEYS_ONLY"))
     for sk in range(4):

@@ -125,4 +125,6 @@ def together(*requests: storage_pb2.Request) -> storage_pb2.Request:
 def read(leader: Leader, *rows: tuple[str, int]) -> list[storage_pb2.TransactRead]:
     """A transaction's reads of these items."""
     gets = [storage_pb2.Get(key=key(*row), consistent=True) for row in rows]
-    return list(leader.partition.transact_get(storage_pb2.TransactGet(gets=gets)).reads)
+    found = leader.partition.transact_get(storage_pb2.TransactGet(gets=gets))
+    assert found.step()
+    return list(found.reply.reads)
