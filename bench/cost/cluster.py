@@ -151,8 +151,8 @@ class Clients:
         for connection in self._connections:
             connection.connection_made(_Socket(self._replies.append))
 
-    async def send(self, wave: Sequence[bytes], pause_s: float) -> None:
-        """Send each request on its own connection, and pause until all have succeeded. Raises CostError."""
+    async def send(self, wave: Sequence[bytes], pause_s: float) -> list[bytes]:
+        """Send each request on its own connection, and return the replies once all have succeeded. Raises CostError."""
         loop = asyncio.get_running_loop()
         deadline = loop.time() + REPLY_TIMEOUT_S
         self._replies.clear()
@@ -165,6 +165,7 @@ class Clients:
         for reply in self._replies:
             if not reply.startswith(b"HTTP/1.1 200"):
                 raise CostError(f"A request failed: {reply.decode()}")
+        return self._replies.copy()
 
     def close(self) -> None:
         """Tell the router that the clients have gone."""

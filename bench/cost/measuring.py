@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Final
 from unittest.mock import patch
 
+from bench.cost import pages
 from bench.cost.bytecodes import BytecodeCounter
 from bench.cost.cluster import Clients, count_io, hide_machine, make_cluster
 from bench.cost.counts import COUNTS, Cost, Costs
@@ -65,8 +66,12 @@ async def _measure_all() -> Costs:
         for number, (setup, names) in enumerate(groupby(WORKLOADS, lambda name: WORKLOADS[name].setup)):
             async with make_cluster(setup, Path(f"data{number or ''}")) as cluster:
                 with closing(Clients(cluster)) as clients:
-                    await _prepare_tables(clients, setup)
-                    costs |= {name: await _measure(name, clients, io_counts) for name in names}
+                    iterator = ""
+                    if setup.has_pages:
+                        iterator = await pages.prepare(clients.send)
+                    else:
+                        await _prepare_tables(clients, setup)
+                    costs |= {name: await _measure(name, clients, io_counts, iterator) for name in names}
         return costs
 
 
@@ -78,9 +83,10 @@ async def _prepare_tables(clients: Clients, setup: ClusterSetup) -> None:
     await asyncio.sleep(INDEX_PROGRESS_S)
 
 
-async def _measure(name: str, clients: Clients, io_counts: Counter[str]) -> Cost:
+async def _measure(name: str, clients: Clients, io_counts: Counter[str], shard_iterator: str) -> Cost:
     workload = WORKLOADS[name]
     requests = Requests(name, is_signed=workload.setup.is_signed)
+    requests.shard_iterator = shard_iterator
     for wave in workload.make_waves(requests, WARM_UP_WAVES):
         await clients.send(wave, workload.pause_s)
     waves = workload.make_waves(requests, workload.waves)

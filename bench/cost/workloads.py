@@ -10,6 +10,7 @@ from typing import Any, Final
 
 import orjson
 
+from bench.cost import pages
 from bench.harness.requests import create_table, http_request
 from trizone.cluster.security.signing import SigningKey, signed_headers
 
@@ -38,6 +39,7 @@ class Requests:
         self._random = Random(seed)
         self._existing = cycle(self._random.sample(range(ITEMS), ITEMS))
         self._numbers = count()
+        self.shard_iterator = ""
 
     def create_tables(self, *, with_indexed: bool) -> list[bytes]:
         """Return the requests that create the table `plain`, and perhaps `indexed`."""
@@ -75,6 +77,12 @@ class Requests:
     def batch_get(self, keys: int) -> bytes:
         wanted = {"Keys": [self._existing_key() for _ in range(keys)]}
         return self._request("BatchGetItem", RequestItems={"plain": wanted})
+
+    def scan(self, **options: Any) -> bytes:
+        return self._request("Scan", TableName=pages.TABLE, **options)
+
+    def get_records(self) -> bytes:
+        return pages.for_streams(self._request("GetRecords", ShardIterator=self.shard_iterator))
 
     def get_missing(self) -> bytes:
         key = _key(f"missing-{next(self._numbers)}")
@@ -198,11 +206,13 @@ class ClusterSetup:
     is_signed: bool = False
     leaders: str = "gathered"
     partitions: int = 3
+    has_pages: bool = False
 
 
 DEFAULT: Final = ClusterSetup()
 SIGNED: Final = ClusterSetup(is_signed=True, leaders="spread")
 WIDE: Final = ClusterSetup(leaders="spread", partitions=100)
+PAGES: Final = ClusterSetup(partitions=1, has_pages=True)
 
 
 @dataclass(frozen=True)
@@ -242,5 +252,8 @@ WORKLOADS: Final = {
     "wide-batch-get-100": Workload(partial(Requests.batch_get, keys=100), 8, waves=2, pause_s=0.05, setup=WIDE),
     "wide-update-clauses": Workload(Requests.update_clauses, COLLECTIONS, waves=4, setup=WIDE),
     "wide-update-collections": Workload(Requests.update_collections, COLLECTIONS, waves=4, setup=WIDE),
+    "filtered-scan": Workload(partial(Requests.scan, **pages.FILTER), 2, waves=2, setup=PAGES),
+    "projected-scan": Workload(partial(Requests.scan, **pages.PROJECTION), 2, waves=2, setup=PAGES),
+    "get-records": Workload(Requests.get_records, 2, waves=2, setup=PAGES),
 }
 """They run in this order on a cluster for each setup. Add new ones at the end, where they change no other counts."""

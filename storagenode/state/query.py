@@ -24,7 +24,7 @@ from trizone.dynamo import codec
 from trizone.dynamo.capacity import READ_UNIT_SIZE, read_units
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.lazy_item import view_of
-from trizone.dynamo.expressions.projection import projector_of
+from trizone.dynamo.expressions.projection import Projector, projector_of
 from trizone.dynamo.indexes import charged_size
 from trizone.dynamo.keys import next_key, row_key
 from trizone.dynamo.table import Table
@@ -97,7 +97,8 @@ class _Selection:
 
     def begin(self, bodies: list[bytes], size: int) -> None:
         """Take a slice's items, and the sum of their sizes."""
-        self.steps, self.held_bytes = self._selected(bodies, size), sum(map(len, bodies))
+        self.steps = _selected(bodies, size, self._filter, self._project)  # a method would make a reference cycle
+        self.held_bytes = sum(map(len, bodies))
 
     def step(self) -> list[bytes] | None:
         """Do one step of the work, and return the slice's results if that was the last."""
@@ -110,10 +111,13 @@ class _Selection:
             return selected
         return None
 
-    def _selected(self, bodies: list[bytes], size: int) -> Steps[list[bytes]]:
-        if self._filter is not None:
-            bodies = yield from self._filter.passing(bodies, size)
-        return bodies if self._project is None else self._project(bodies)
+
+def _selected(
+    bodies: list[bytes], size: int, item_filter: ItemFilter | None, project: Projector | None
+) -> Steps[list[bytes]]:
+    if item_filter is not None:
+        bodies = yield from item_filter.passing(bodies, size)
+    return bodies if project is None else project(bodies)
 
 
 def run_slice(store: StoreRows | RowHistory, request: storage_pb2.Query, page: PartitionPage, schema: Table) -> bool:
