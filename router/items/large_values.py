@@ -6,6 +6,7 @@ each part to Python.
 """
 
 from itertools import batched, chain, pairwise
+from operator import eq
 from typing import Any
 
 from trizone.cluster.runtime.steps import Steps, map_steps
@@ -121,13 +122,14 @@ def _set(kind: str, raw: list[Any]) -> Steps[tuple[AttributeValue, int] | None]:
         return None
     sizes = yield from map_steps(value_size, runs)
     members = yield from _merged(kind, [run[kind] for run in runs])
-    return ({kind: members}, sum(sizes)) if len(members) == len(raw) else None
+    return None if any(map(eq, members, members[1:])) else ({kind: members}, sum(sizes))
 
 
 def _merged(kind: str, runs: list[list[str]]) -> Steps[list[str]]:
-    """Return the distinct members of sorted runs in order, by a sample sort: one range of members in each step."""
-    samples = sets.sorted_members(kind, chain.from_iterable(run[:: len(runs)] for run in runs))
-    pivots = samples[:: max(STEP_OBJECTS // len(runs), 1)]
+    """Return the members of sorted runs in order, by a sample sort: one range of them in each step."""
+    stride = max(STEP_OBJECTS // len(runs), 1)
+    # A range has about `STEP_OBJECTS` members, and at most twice as many.
+    pivots = sets.sorted_members(kind, chain.from_iterable(run[::stride] for run in runs))[:: len(runs)]
 
     def cut(run: list[str]) -> list[list[str]]:
         places = [sets.place_of(kind, run, pivot) for pivot in pivots]
@@ -135,7 +137,7 @@ def _merged(kind: str, runs: list[list[str]]) -> Steps[list[str]]:
 
     members: list[str] = []
     for pieces in zip(*(yield from map_steps(cut, runs)), strict=True):
-        members += sets.sorted_members(kind, dict.fromkeys(chain.from_iterable(pieces)))
+        members += sets.sorted_members(kind, chain.from_iterable(pieces))
         yield
     return members
 

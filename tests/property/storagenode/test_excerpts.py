@@ -2,9 +2,12 @@
 
 import random
 import sys
+import time
+import timeit
 from base64 import b64decode, b64encode
 from collections import Counter
 from decimal import Decimal
+from string import ascii_lowercase
 
 import orjson
 import pytest
@@ -176,6 +179,20 @@ def test_names_and_strings_keep_their_canonical_spelling_and_order():
     codes = [*range(0x2100), *range(0xFF00, 0x10100), sys.maxunicode]
     item = {chr(code): {"S": chr(code)} for code in reversed(codes)}
     assert excerpt.dump_excerpt(item) == dump(item)
+
+
+@pytest.mark.parametrize("path", [("m", "new"), ("new",)])
+def test_a_new_name_among_many_costs_about_as_much_as_an_old_one(path):
+    """msgspec's sort takes a hundred times as long if one name follows thousands that are in order."""
+    members = {f"{letter}{number}": {"N": "1"} for letter in ascii_lowercase for number in range(500)}
+    update = message_of((tree.Set(tree.Path(path), tree.Value(0)),), None, [{"N": "2"}])
+
+    def seconds(members):
+        item = {"m": {"M": members}} if len(path) > 1 else members
+        old = stored(dump(item), item_size(item))
+        return min(timeit.repeat(lambda: decide_update(update, old), timer=time.thread_time, repeat=3, number=1))
+
+    assert seconds(members) < 8 * seconds(members | {"new": {"N": "1"}})
 
 
 @pytest.mark.parametrize("kind", MEMBERS)

@@ -12,6 +12,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 import msgspec
+import orjson
+from msgspec import Raw
 
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions.stored_values import open_value
@@ -23,6 +25,7 @@ DECODED_BYTES_MAX = 512
 _MAP_START, _LIST_START, _LIST_END = b'{"M":', b'{"L":[', b"]}"
 
 _decode = msgspec.json.Decoder().decode
+_encode = msgspec.json.Encoder().encode
 
 
 class Reach:
@@ -112,7 +115,7 @@ def _add_read(reach: Reach, leaves: list[tree.Path | tree.Value]) -> None:
             reach.at(leaf).is_read = True
 
 
-def excerpt_of(attributes: Mapping[str, msgspec.Raw], reach: Reach, values: Sequence[AttributeValue]) -> Item:
+def excerpt_of(attributes: Mapping[str, Raw], reach: Reach, values: Sequence[AttributeValue]) -> Item:
     """Return the excerpt of an item or a map, given the canonical JSON of each attribute and the request's values."""
     excerpt: dict[str, Any] = dict(attributes)
     for name, below in reach.below.items():
@@ -121,7 +124,7 @@ def excerpt_of(attributes: Mapping[str, msgspec.Raw], reach: Reach, values: Sequ
     return excerpt
 
 
-def _value(encoded: msgspec.Raw, reach: Reach, values: Sequence[AttributeValue]) -> Any:
+def _value(encoded: Raw, reach: Reach, values: Sequence[AttributeValue]) -> Any:
     # An update may measure all of a value that it keeps, so that must have no `Raw` in it.
     if len(encoded) <= DECODED_BYTES_MAX or reach.is_read or (reach.is_kept and reach.below):
         return _decode(encoded)
@@ -133,7 +136,7 @@ def _value(encoded: msgspec.Raw, reach: Reach, values: Sequence[AttributeValue])
     return {"L": _elements(opened["L"], reach, values)} if "L" in opened else opened
 
 
-def _unopened(encoded: msgspec.Raw) -> Any:
+def _unopened(encoded: Raw) -> Any:
     """Return a map or list with a single stand-in for its content. A set is decoded, since it is kept in order."""
     text = memoryview(encoded)
     if text[: len(_MAP_START)] == _MAP_START:
@@ -143,14 +146,14 @@ def _unopened(encoded: msgspec.Raw) -> Any:
     return _decode(encoded)
 
 
-def _elements(encoded: list[msgspec.Raw], reach: Reach, values: Sequence[AttributeValue]) -> list[Any]:
+def _elements(encoded: list[Raw], reach: Reach, values: Sequence[AttributeValue]) -> list[Any]:
     """Return the excerpt of a list. Of the elements that equal a sought value, the first is decoded."""
     elements: list[Any] = encoded.copy()
     for index, below in reach.below.items():
         if isinstance(index, int) and index < len(encoded):
             elements[index] = _value(encoded[index], below, values)
     for slot in reach.sought:
-        sought = msgspec.Raw(dump(values[slot]))  # equal values have the same canonical JSON
+        sought = Raw(dump(values[slot]))  # equal values have the same canonical JSON
         if sought in encoded:
             elements[encoded.index(sought)] = values[slot]
     return elements
@@ -159,10 +162,10 @@ def _elements(encoded: list[msgspec.Raw], reach: Reach, values: Sequence[Attribu
 class _Undecoded(Mapping[str, Any]):
     """The JSON of a map, or of several elements of a list. It passes for an empty map, which is smaller and flatter."""
 
-    __slots__ = ("encoded",)
+    __slots__ = ("text",)
 
     def __init__(self, text: memoryview) -> None:
-        self.encoded = msgspec.Raw(text)
+        self.text = text
 
     def __getitem__(self, kind: str) -> Any:
         if kind != "M":
@@ -176,9 +179,21 @@ class _Undecoded(Mapping[str, Any]):
         return 1
 
 
-_encoder = msgspec.json.Encoder(order="sorted", enc_hook=lambda undecoded: undecoded.encoded)
-
-
-def dump_excerpt(excerpt: Item) -> bytes:
+def dump_excerpt(excerpt: Mapping[str, Any]) -> bytes:
     """Return the canonical JSON of the attributes that the excerpt stands for, as `values.dump` would write it."""
-    return _encoder.encode(excerpt)
+    # msgspec could sort the names, but its quicksort takes quadratic time if only the last one is out of place.
+    return _encode({name: each if type(each := excerpt[name]) is Raw else _encoded(each) for name in sorted(excerpt)})
+
+
+def _encoded(value: AttributeValue) -> Raw:
+    """Return a value's JSON. msgspec copies many `Raw` members faster than orjson, which takes all other values."""
+    ((kind, content),) = value.items()
+    if kind == "M" and Raw in map(type, content.values()):
+        return Raw(b'{"M":%b}' % dump_excerpt(content))
+    if kind == "L" and Raw in map(type, content):
+        return Raw(_encode({"L": [each if type(each) is Raw else _encoded(each) for each in content]}))
+    return Raw(orjson.dumps(value, default=_fragment, option=orjson.OPT_SORT_KEYS))
+
+
+def _fragment(stand_in: Raw | _Undecoded) -> orjson.Fragment:
+    return orjson.Fragment(bytes(stand_in.text if isinstance(stand_in, _Undecoded) else stand_in))
