@@ -57,8 +57,8 @@ class OperationSpec(msgspec.Struct, frozen=True):
     `group` says how several of them fail: one by one in a batch, or together. `actions` are the IAM actions that stand
     in for an operation which is not an action itself. With a `form`, the keys of its requests can travel in groups.
 
-    `large_bytes` replaces the size above which a request is handled in steps, if its bytes cost more than those of
-    items. `prepare` does a large request's work that would otherwise fall on its authorization and planning.
+    `prepare` does work in steps that would otherwise fall on authorization and planning. With it, a request counts as
+    large from a much smaller size on.
     """
 
     plan: Planner
@@ -69,7 +69,6 @@ class OperationSpec(msgspec.Struct, frozen=True):
     actions: tuple[str, ...] = ()
     weight: Weight = Weight()
     form: type[Form] | None = None
-    large_bytes: int = 0
     prepare: Callable[[dict[str, Any]], Steps[None]] | None = None
 
 

@@ -1,6 +1,6 @@
 """Goes through a request's PartiQL statements: parses them ahead, and lists their items for faults and displays."""
 
-from typing import Any, Final
+from typing import Any
 
 from trizone.api.members import RequestMember, equalities
 from trizone.api.partiql.parse import parse, parse_ahead
@@ -8,9 +8,6 @@ from trizone.api.partiql.statements import Exists, Insert, is_read, source_of
 from trizone.api.table_names import table_name
 from trizone.cluster.runtime.steps import Steps
 from trizone.dynamo.errors import ApiError
-
-STATEMENTS_LARGE_BYTES: Final = 2 << 10
-"""A larger request is parsed and planned in steps. This much takes up to 10 ms if all its shapes are new."""
 
 
 def parse_statements(body: dict[str, Any]) -> Steps[None]:

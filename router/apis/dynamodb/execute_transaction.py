@@ -27,7 +27,7 @@ from trizone.router.core.consumed import body_of, is_brief
 from trizone.router.core.context import RequestContext
 from trizone.router.core.plan import Plan, Work, carry_out
 from trizone.router.core.request_weight import STATEMENT_TABLE, Weight
-from trizone.router.items.statement_members import STATEMENTS_LARGE_BYTES, parse_statements, statement_items
+from trizone.router.items.statement_members import parse_statements, statement_items
 from trizone.router.items.statement_reads import convert_rows, projection_of, row_of, selected_row
 from trizone.router.items.statement_writes import DUPLICATE, StatementWrite, write_of
 from trizone.router.items.transaction_checks import Invalid, check_items_once, raise_invalid
@@ -227,6 +227,5 @@ SPEC = OperationSpec(
     "transaction",
     PARTIQL_ACTIONS,
     Weight(STATEMENT_TABLE, b'"Statement"'),
-    large_bytes=STATEMENTS_LARGE_BYTES,
     prepare=parse_statements,
 )

@@ -142,15 +142,16 @@ async def test_steps_change_neither_the_answer_nor_the_calls(operation, monkeypa
     monkeypatch.setattr(FaultAgent, "command", count_hit)
     monkeypatch.setattr(json_steps, "PIECE_BYTES", 60)
     monkeypatch.setattr(json_steps, "SPARSE_BYTES", 60)
+    monkeypatch.setattr(gateway_module, "LARGE_BYTES", 0)
     monkeypatch.setattr(gateway_module, "FREED_AT_ONCE_BYTES", 0)
     kinds = Counter()
     for seed in range(120):
         dice = random.Random(seed)
         fault = dice.choice(FAULTS)
         case = (operation, _text(dice, operation), fault, dice.random() < 0.3 and "Batch" in operation)
-        monkeypatch.setattr(gateway_module, "LARGE_BYTES", 1 << 30)
+        monkeypatch.setattr(gateway_module, "SMALL_BYTES", 1 << 30)
         in_one_turn = await _outcome(*case)
-        monkeypatch.setattr(gateway_module, "LARGE_BYTES", 0)
+        monkeypatch.setattr(gateway_module, "SMALL_BYTES", 0)
         assert await _outcome(*case) == in_one_turn, f"seed {seed}"
         kinds[orjson.loads(in_one_turn[0].body).get("__type", "").rpartition("#")[2]] += 1
     assert kinds.keys() >= {"", "ValidationException", "SerializationException", "InternalServerError"}, kinds
