@@ -90,7 +90,6 @@ def _without_collections():
 async def test_no_turn_takes_a_large_share_of_a_request(operation, body):
     gateway = _gateway(clock=_CpuClock())
     await _send(gateway, operation, {})  # imports the operation
-    await _send(gateway, "BatchExecuteStatement", {"Statements": INSERTS[:1]})  # builds the parser
     times = [time.thread_time()]
     answer = _send(gateway, operation, body)
     while not answer.done():
@@ -110,6 +109,31 @@ async def test_no_garbage_collection_visits_a_large_body():
     assert gc.get_stats()[0]["collections"] - collections <= 1  # one may follow the request, and finds little
     assert (await _send(gateway, "BatchWriteItem", {"RequestItems": {"missing": puts}})).status == 400
     assert gc.get_threshold() == usual
+
+
+class _HastyClock(ManualClock):
+    """Each step seems to take as long as the shortest turn."""
+
+    def boottime(self):
+        self.now += TURN_MIN_S
+        return self.now
+
+
+@pytest.mark.parametrize(
+    ("statement", "iterations_min"),
+    [
+        (f"UPDATE composite SET unseen = [{'1,' * 1_500}1] WHERE pk = 'p' AND sk = 's'", 10),
+        (f"SELECT * FROM composite WHERE pk = 'p' AND sk <> 's' {f'AND sk IN {["s"] * 80}' * 3}", 100),
+    ],
+    ids=["parsing", "narrowing"],
+)
+async def test_the_event_loop_goes_on_during_one_long_statement(statement, iterations_min):
+    answer, iterations = _send(_gateway(clock=_HastyClock()), "ExecuteStatement", {"Statement": statement}), 0
+    while not answer.done():
+        await asyncio.sleep(0)
+        iterations += 1
+    assert answer.result().status == 200, answer.result().body
+    assert iterations >= iterations_min
 
 
 @pytest.mark.parametrize(
