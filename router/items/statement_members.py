@@ -1,4 +1,4 @@
-"""Goes through a request's PartiQL statements: parses them ahead, and lists their items for faults and displays."""
+"""Goes through a request's PartiQL statements: prepares them in steps, and lists their items for faults and feeds."""
 
 from typing import Any
 
@@ -8,20 +8,29 @@ from trizone.api.partiql.statements import Exists, Insert, is_read, source_of
 from trizone.api.table_names import table_name
 from trizone.cluster.runtime.steps import Steps
 from trizone.dynamo.errors import ApiError
+from trizone.router.items.large_values import sized_item_in_steps
 
 
-def parse_statements(body: dict[str, Any]) -> Steps[None]:
-    """Parse a large request's statements in steps, so that its later stages find them cached."""
-    return parse_ahead([each["Statement"] for each in _statements(body)])
+def prepare_statements(statements: list[dict[str, Any]]) -> Steps[None]:
+    """Parse a large request's statements and make their Parameters canonical, so that its later stages are short."""
+    yield from parse_ahead([each["Statement"] for each in statements])
+    for each in statements:
+        if parameters := each.get("Parameters"):
+            each["Parameters"] = yield from canonical_parameters(parameters)
+
+
+def canonical_parameters(parameters: list[Any]) -> Steps[list[Any]]:
+    """Return the parameters in their canonical form. Invalid ones stay, so that `Parsed.fill` reports them."""
+    try:
+        canonical, _ = yield from sized_item_in_steps({str(index): each for index, each in enumerate(parameters)})
+    except ApiError:
+        return parameters
+    return list(canonical.values())
 
 
 def statement_items(_operation: str, body: dict[str, Any]) -> list[RequestMember]:
     """Return one member for each statement of a batch, a transaction or a single ExecuteStatement."""
-    return list(map(_statement, _statements(body)))
-
-
-def _statements(body: dict[str, Any]) -> list[dict[str, Any]]:
-    return body.get("Statements") or body.get("TransactStatements") or [body]
+    return list(map(_statement, body.get("Statements") or body.get("TransactStatements") or [body]))
 
 
 def _statement(request: dict[str, Any]) -> RequestMember:

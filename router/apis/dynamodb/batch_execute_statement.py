@@ -27,7 +27,7 @@ from trizone.router.core.context import RequestContext
 from trizone.router.core.plan import Call, Plan, StalePlanError, Work
 from trizone.router.core.request_weight import STATEMENT_TABLE, Weight
 from trizone.router.items.statement_errors import statement_error
-from trizone.router.items.statement_members import parse_statements, statement_items
+from trizone.router.items.statement_members import prepare_statements, statement_items
 from trizone.router.items.statement_reads import convert_rows, projection_of, row_of, selected_row
 from trizone.router.items.statement_writes import EXISTS_ALONE, StatementWrite, write_of
 from trizone.router.tables.table_lookup import own_table_name
@@ -252,5 +252,5 @@ SPEC = OperationSpec(
     "batch",
     PARTIQL_ACTIONS,
     Weight(STATEMENT_TABLE, b'"Statement"'),
-    prepare=parse_statements,
+    prepare=lambda body: prepare_statements(body["Statements"]),
 )

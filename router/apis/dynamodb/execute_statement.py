@@ -11,7 +11,7 @@ from trizone.router.core.api import OperationSpec
 from trizone.router.core.context import RequestContext
 from trizone.router.core.plan import Plan
 from trizone.router.core.request_weight import STATEMENT_TABLE, Weight
-from trizone.router.items.statement_members import parse_statements, statement_items
+from trizone.router.items.statement_members import prepare_statements, statement_items
 from trizone.router.items.statement_reads import plan_read
 from trizone.router.items.statement_writes import EXISTS_ALONE, plan_write
 from trizone.router.items.tables import with_table
@@ -40,5 +40,5 @@ SPEC = OperationSpec(
     statement_items,
     actions=PARTIQL_ACTIONS,
     weight=Weight(STATEMENT_TABLE),
-    prepare=parse_statements,
+    prepare=lambda body: prepare_statements([body]),
 )

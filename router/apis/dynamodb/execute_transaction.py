@@ -10,7 +10,7 @@ from typing import Any
 
 import orjson
 
-from trizone.api.partiql.parse import Parsed, check_total_tokens, parse
+from trizone.api.partiql.parse import Parsed, check_total_tokens, parse, parse_ahead
 from trizone.api.partiql.statements import Delete, Select, Statement, Update, is_read, source_of
 from trizone.cluster.cost import read_size
 from trizone.cluster.runtime.json_steps import encoded_each
@@ -27,7 +27,7 @@ from trizone.router.core.consumed import body_of, is_brief
 from trizone.router.core.context import RequestContext
 from trizone.router.core.plan import Plan, Work, carry_out
 from trizone.router.core.request_weight import STATEMENT_TABLE, Weight
-from trizone.router.items.statement_members import parse_statements, statement_items
+from trizone.router.items.statement_members import canonical_parameters, statement_items
 from trizone.router.items.statement_reads import convert_rows, projection_of, row_of, selected_row
 from trizone.router.items.statement_writes import DUPLICATE, StatementWrite, write_of
 from trizone.router.items.transaction_checks import Invalid, check_items_once, raise_invalid
@@ -70,7 +70,10 @@ def _plan(body: dict[str, Any], context: RequestContext) -> Steps[Plan]:
         raise validation("ExecuteTransaction API does not support both read and write operations in the same request.")
     statements = []
     for member, each in zip(bodies, parsed, strict=True):
-        statements.append(_Statement(member, each.statement, each.fill(member.get("Parameters"))))
+        parameters = member.get("Parameters")
+        if parameters and context.is_large:  # the body keeps them as they were sent, to match a retry to its token
+            parameters = yield from canonical_parameters(parameters)
+        statements.append(_Statement(member, each.statement, each.fill(parameters)))
         yield
     reads = is_read(statements[0].statement)
 
@@ -227,5 +230,5 @@ SPEC = OperationSpec(
     "transaction",
     PARTIQL_ACTIONS,
     Weight(STATEMENT_TABLE, b'"Statement"'),
-    prepare=parse_statements,
+    prepare=lambda body: parse_ahead([each["Statement"] for each in body["TransactStatements"]]),
 )

@@ -54,6 +54,7 @@ LARGE = [
     ("TransactWriteItems", {"TransactItems": [{"Put": {"TableName": "composite", "Item": item}} for item in ITEMS]}),
     ("TransactWriteItems", {"TransactItems": [_check(number) for number in range(25)]}),
     ("TransactGetItems", {"TransactItems": [_get(number) for number in range(25)]}),
+    ("ExecuteStatement", INSERTS[0] | {"Parameters": [{"M": KEYS[0] | {"v": {"L": [{"N": "1.50"}] * 20_000}}}]}),
     ("BatchExecuteStatement", {"Statements": INSERTS}),
     ("ExecuteTransaction", {"TransactStatements": INSERTS}),
 ]
