@@ -150,6 +150,21 @@ class Requests:
             ExpressionAttributeValues={":id": {"NS": [new]}, ":event": {"L": [{"N": new}]}, ":n": {"N": new}},
         )
 
+    def statement_get(self) -> bytes:
+        return self._request("ExecuteStatement", Statement=f"SELECT * FROM plain {self._where_existing()}")
+
+    def statement_insert(self) -> bytes:
+        attributes = ", ".join(f"'a{place}': {self._random.randrange(1_000)}" for place in range(100))
+        item = f"{{'pk': 'inserted-{next(self._numbers)}', 'sk': '0', {attributes}}}"
+        return self._request("ExecuteStatement", Statement=f"INSERT INTO plain VALUE {item}")
+
+    def statement_batch(self) -> bytes:
+        texts = [f"UPDATE plain SET n = {next(self._numbers)} {self._where_existing()}" for _ in range(BATCH_ITEMS)]
+        return self._request("BatchExecuteStatement", Statements=[{"Statement": text} for text in texts])
+
+    def _where_existing(self) -> str:
+        return f"WHERE pk = '{next(self._existing)}' AND sk = '0'"
+
     def _batches(self, table: str, items: list[Json]) -> Iterator[bytes]:
         for start in range(0, len(items), BATCH_ITEMS):
             puts = [{"PutRequest": {"Item": item}} for item in items[start : start + BATCH_ITEMS]]
@@ -211,6 +226,7 @@ class ClusterSetup:
 
 DEFAULT: Final = ClusterSetup()
 SIGNED: Final = ClusterSetup(is_signed=True, leaders="spread")
+STATEMENTS: Final = ClusterSetup(partitions=2)
 WIDE: Final = ClusterSetup(leaders="spread", partitions=100)
 PAGES: Final = ClusterSetup(partitions=1, has_pages=True)
 
@@ -255,5 +271,8 @@ WORKLOADS: Final = {
     "filtered-scan": Workload(partial(Requests.scan, **pages.FILTER), 2, waves=2, setup=PAGES),
     "projected-scan": Workload(partial(Requests.scan, **pages.PROJECTION), 2, waves=2, setup=PAGES),
     "get-records": Workload(Requests.get_records, 2, waves=2, setup=PAGES),
+    "partiql-select": Workload(Requests.statement_get, waves=2, pause_s=0.01, setup=STATEMENTS),
+    "partiql-insert": Workload(Requests.statement_insert, 8, waves=2, setup=STATEMENTS),
+    "partiql-batch": Workload(Requests.statement_batch, 4, waves=2, pause_s=0.05, setup=STATEMENTS),
 }
 """They run in this order on a cluster for each setup. Add new ones at the end, where they change no other counts."""
