@@ -10,6 +10,7 @@ from trizone.cluster.settings import RouterSettings
 from trizone.dynamo.access.condition_keys import named_policies
 from trizone.dynamo.access.user import User
 from trizone.router.admin.policy_lint import policy_warnings
+from trizone.router.apis.registry import APIS
 from trizone.router.core.catalog import RouterCatalog
 
 IDLE_SECONDS = 3600.0
@@ -24,6 +25,8 @@ async def watch_policies(catalog: RouterCatalog, file_users: Sequence[User], set
     while True:
         topology = catalog.topology
         policies = {(name, document): owner for name, document, owner in stored_policies(topology, file_users)}
+        if policies and not checked:
+            await _load_operations()
         for (name, document), owner in policies.items():
             if (name, document) not in checked:
                 for warning in policy_warnings(document, settings.account_id, regions, owner=owner):
@@ -33,6 +36,13 @@ async def watch_policies(catalog: RouterCatalog, file_users: Sequence[User], set
         checked = policies
         # Sleep until the catalog changes.
         await catalog.wait_for(topology.epoch, topology.version + 1, IDLE_SECONDS)
+
+
+async def _load_operations() -> None:
+    """Import one operation in each turn of the loop. A policy's check needs all, and a lazy router has only some."""
+    for api in APIS:
+        for _ in api.specs.values():
+            await asyncio.sleep(0)
 
 
 def _may_have_policy(record: CatalogTable) -> bool:

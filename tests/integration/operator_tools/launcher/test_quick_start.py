@@ -37,6 +37,25 @@ def test_first(trizone_client):
     pathlib.Path("loaders.json").write_text(json.dumps(loaders))
     assert trizone_client.execute_statement(Statement=f'SELECT * FROM "{table}"')["Items"] == [key]
 """
+FIRST_POLICY = """
+import json, logging, sys, threading, trizone
+from tests.integration.operator_tools.launcher.tables import create_table
+
+def count_modules(before):
+    imported.append(len(sys.modules) - before)
+    cluster._loop.call_soon(count_modules, len(sys.modules))
+
+imported, checked = [], threading.Event()
+logging.getLogger("trizone.router.admin.policy_watch").addFilter(lambda _: checked.set())
+policy = json.dumps({"Statement": {"Effect": "Deny", "Principal": "*", "Action": "dynamodb:Nothing", "Resource": "*"}})
+with trizone.Cluster() as cluster:
+    client = cluster.client()
+    arn = client.describe_table(TableName=create_table(client))["Table"]["TableArn"]
+    cluster._loop.call_soon_threadsafe(count_modules, len(sys.modules))
+    client.put_resource_policy(ResourceArn=arn, Policy=policy)
+    assert checked.wait(60)
+print(max(imported), sum(imported))
+"""
 ROUTER = """
 import asyncio, pkgutil, sys
 import trizone.router.__main__ as process
@@ -72,6 +91,12 @@ def test_a_first_test_imports_nothing_heavy_and_pytest_does_not_compile_the_clus
     loaders = json.loads((tmp_path / "loaders.json").read_text())
     assert [name for name in HEAVY if name in loaders] == []
     assert loaders["trizone.errors"] == loaders["trizone.router.service"] == "SourceFileLoader"
+
+
+def test_the_first_policy_makes_a_test_cluster_import_its_operations_over_many_turns():
+    printed = subprocess.check_output([sys.executable, "-c", FIRST_POLICY], cwd=ROOT, text=True)
+    most_in_one_turn, total = map(int, printed.split())
+    assert 0 < most_in_one_turn < total / 2
 
 
 @pytest.mark.rotating
