@@ -21,13 +21,13 @@ from trizone.operator_tools.launcher.options import UpOptions
 from trizone.testing.server.options import ServerOptions
 from trizone.testing.server.program import run_program
 from trizone.testing.server.server import serve_until_signal
-from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.client.target import DATA_DEFAULT
 from trizone.toolkit.local.aws_environment import region_in
 from trizone.toolkit.terminal.progress import ignore_progress, print_progress_to_stderr, warn
 
 if TYPE_CHECKING:
     from trizone.testing.check.model import Trial
+    from trizone.toolkit.client.router_client import RouterClient
 
 NEEDS_PROCESSES: Final = {
     "data": (None,),

@@ -10,9 +10,9 @@ from trizone.__main__ import main
 from trizone.cluster.configuration import parse_settings
 from trizone.cluster.settings import RouterSettings, SettingsError
 from trizone.errors import CommandError, SetupError
-from trizone.operator_tools.launcher.composition import overridden
 from trizone.operator_tools.launcher.logs import show_logs
 from trizone.operator_tools.launcher.options import UpOptions, check_options
+from trizone.operator_tools.launcher.overrides import overridden
 from trizone.operator_tools.launcher.regions import region_ports
 from trizone.toolkit.client.dynamo_client import signing_key_in
 from trizone.toolkit.local.data_directory import DataDirectory

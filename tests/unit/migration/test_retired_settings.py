@@ -12,7 +12,7 @@ from trizone.cluster.settings import (
     format_settings,
 )
 from trizone.migration import retired_settings
-from trizone.operator_tools.launcher.composition import overridden
+from trizone.operator_tools.launcher.overrides import overridden
 from trizone.testing.server.options import ServerOptions
 
 PLAIN = RouterSettings(cluster_id="c")

@@ -22,7 +22,7 @@ from trizone.cluster.configuration import environment_values
 from trizone.cluster.settings import ARCHIVE, RouterSettings, Settings
 from trizone.errors import ClientError, CommandError
 from trizone.operator_tools.backup.verify import ArchiveTarget, Finding, Report, running_target, verify_archives
-from trizone.operator_tools.launcher.composition import overridden
+from trizone.operator_tools.launcher.overrides import overridden
 from trizone.toolkit.client import client_for, connect
 from trizone.toolkit.client.cluster_client import ClusterClient
 from trizone.toolkit.client.target import DATA_DEFAULT, Endpoint, SettingsFiles

@@ -1,7 +1,5 @@
 """Decides which processes (*members*) make up the cluster of `trizone up`, and writes the settings of each."""
 
-import math
-import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -9,20 +7,18 @@ from typing import Literal
 
 from msgspec.structs import asdict, replace
 
-from trizone.cluster.configuration import PREFIX, with_values
 from trizone.cluster.runtime.file_kinds import exists
 from trizone.cluster.settings import (
     AutoAdminSettings,
     ReplicatorSettings,
     RouterSettings,
     Settings,
-    SettingsError,
     StorageNodeSettings,
     format_settings,
 )
 from trizone.cluster.shown_settings import has_secret
-from trizone.errors import CommandError
 from trizone.operator_tools.launcher.access import Access
+from trizone.operator_tools.launcher.overrides import overridden
 from trizone.toolkit.local.data_directory import ClusterFile, DataDirectory, ProcessRecord
 from trizone.toolkit.local.ports import HOST
 
@@ -184,26 +180,9 @@ def compose(
     return members
 
 
-_VARIABLE = re.compile(rf"The environment variable {PREFIX}(\w+)")
-"""How the errors of `with_values` name a setting. Users of --set know it by its plain name."""
-
-
 def with_settings(member: ProcessSpec, settings: Mapping[str, str]) -> ProcessSpec:
     """Return the member with these settings, as far as its service has them. Raises CommandError."""
     return ProcessSpec(member.record, overridden(member.settings, settings))
-
-
-def overridden[S: Settings](settings: S, values: Mapping[str, str]) -> S:
-    """Return the settings with the values of --set. Raises CommandError."""
-    try:
-        changed = with_values(settings, values)
-    except SettingsError as error:
-        text = _VARIABLE.sub(lambda found: found[1].lower(), str(error))
-        raise CommandError(f"--set: {text}") from error
-    for name in values:
-        if getattr(changed, name, None) == math.inf:
-            raise CommandError(f"--set: {name} has a wrong value: expected a finite number.")
-    return changed
 
 
 def write_settings(directory: DataDirectory, member: ProcessSpec) -> Path:

@@ -21,8 +21,8 @@ from trizone.cluster.system.block_devices import is_under_dm_crypt
 from trizone.cluster.system.fscrypt import can_encrypt
 from trizone.errors import CommandError
 from trizone.operator_tools.launcher import privacy
-from trizone.operator_tools.launcher.composition import overridden
 from trizone.operator_tools.launcher.options import UpOptions
+from trizone.operator_tools.launcher.overrides import overridden
 from trizone.toolkit.client.users import default_key_file
 from trizone.toolkit.local.data_directory import REGIONS_FILE, ClusterFile, DataDirectory, clusters_in
 

@@ -12,8 +12,8 @@ from trizone.cluster.ids import ZONE_LETTERS
 from trizone.cluster.runtime.ballast import ADMIN_BALLAST_BYTES, node_ballast_bytes
 from trizone.cluster.settings import FIRST_LOG_SEGMENT_BYTES, StorageNodeSettings
 from trizone.errors import CommandError
-from trizone.operator_tools.launcher.composition import overridden
 from trizone.operator_tools.launcher.console import check_installed
+from trizone.operator_tools.launcher.overrides import overridden
 from trizone.operator_tools.launcher.seed import is_due
 from trizone.toolkit.local.data_directory import Auth, DataDirectory
 from trizone.toolkit.local.ports import HOST, resolve

@@ -12,6 +12,7 @@ from functools import partial
 from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Literal, Self
+from urllib.parse import quote
 
 from trizone.api.http.buffers import UnsentReplies
 from trizone.autoadmin.consensus.state import MemoryState
@@ -107,7 +108,8 @@ class Services:
         encryption = {name: value for name, value in router_settings.items() if name in KEY_SETTINGS}
         self.node_settings: dict[str, Any] = {"log_segment_bytes": SEGMENT_BYTES, **encryption, **node_settings}
         storage = {name: value for name, value in router_settings.items() if name.startswith(("archive", "s3_"))}
-        self._storage_settings: dict[str, Any] = {"archive": (folder / "archive").absolute().as_uri(), **storage}
+        archive = f"file://{quote(bytes(folder.absolute()))}/archive"  # `as_uri` would import an HTTP client
+        self._storage_settings: dict[str, Any] = {"archive": archive, **storage}
         self._admin_settings = {**self._storage_settings, **encryption, **(admin_settings or {})}
         self._router_settings = router_settings
         self._running: dict[str, AsyncExitStack] = {}  # by node name; closing a stack kills its node

@@ -2,16 +2,18 @@
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Final, Literal
+from typing import TYPE_CHECKING, Any, Final, Literal
 
 from trizone.cluster.configuration import implied_by
 from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.cluster.settings import AutoAdminSettings, RouterSettings, Settings, StorageNodeSettings
 from trizone.errors import CommandError
 from trizone.migration.retired_settings import without_retired
-from trizone.operator_tools.launcher.composition import overridden
+from trizone.operator_tools.launcher.overrides import overridden
 from trizone.testing.embedded.observable_settings import ADMIN_SETTINGS, NODE_SETTINGS, ROUTER_SETTINGS
-from trizone.toolkit.client.router_client import RouterClient
+
+if TYPE_CHECKING:
+    from trizone.toolkit.client.router_client import RouterClient
 
 type Prepare = Callable[[RouterClient], None]
 """Gives a new cluster the tables and items of --stack and --seed. It blocks, and raises CommandError or ClientError."""

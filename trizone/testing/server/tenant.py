@@ -9,6 +9,7 @@ import re
 from collections.abc import Collection, Iterator
 from contextlib import AsyncExitStack, closing, contextmanager
 from functools import partial
+from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -24,9 +25,11 @@ from trizone.router.embedding import JsonProtocol
 from trizone.testing.embedded.services import Services
 from trizone.testing.server.addressing import Owner
 from trizone.testing.server.options import Prepare, ServerOptions
-from trizone.toolkit.client.router_client import RouterClient
 from trizone.toolkit.client.target import parse_endpoint
 from trizone.toolkit.local.temporary import temporary_folder
+
+if TYPE_CHECKING:
+    from trizone.toolkit.client.router_client import RouterClient
 
 HELD_MAX = 1_000
 """The most requests that wait for a start or a seed. SDKs retry the others."""
@@ -158,6 +161,8 @@ class Tenant:
     async def _open(self, services: Services, prepare: Prepare | None) -> None:
         """Load the seed, and then serve. Faults are meant for the test's requests, so the seed's go around them."""
         if prepare is not None and self._failure is None:
+            from trizone.toolkit.client.router_client import RouterClient  # only a seed needs an HTTP client
+
             router = services.router
             before = _table_ids(services).values()
             self._loader = RouterClient(parse_endpoint(f"http://{router.address}"), {"AWS_REGION": self.owner.region})

@@ -148,6 +148,12 @@ def test_the_quick_exit_still_flushes_a_file_that_a_users_function_left_open(fol
     assert set((folder / "notes.txt").read_text()) == {"a"}
 
 
+def test_a_temporary_server_needs_no_client(folder):
+    modules = imports_of(folder, "run", "-- true")
+    assert "trizone.storagenode.node" in modules
+    assert not modules & {"grpc", "http.client", "trizone.operator_tools.launcher.composition"}
+
+
 def test_each_command_that_takes_a_cluster_is_listed_here():
     tried = [command for story in (*STORIES.values(), FOR_TEST_SERVERS) for command, _ in story]
     listed = tuple(f"trizone {name} " for name in (*tried, "fault add", *FOR_OPERATORS, *WITHOUT_HTTP))
