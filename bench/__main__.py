@@ -8,34 +8,30 @@ measures one that runs: --url URL --pids 1,2,3. Client and cluster share the mac
 import argparse
 import sys
 import uuid
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 
 import uvloop
 
-from bench.expressions import EXPRESSIONS
 from bench.harness.calls import call, prepare
 from bench.harness.load import Measured, all_of, counts, for_seconds, run
 from bench.harness.modes import MANY_PARTITIONS, MODES, add_modes, with_partitions
 from bench.harness.requests import ANSWER_CHECKS, WORKLOADS, Requests
 from bench.harness.server import cpu_by_process, exiting_on_sigterm
-from bench.transactions import TRANSACTIONS
 
 LOAD_CONNECTIONS = 16
 WARM_UP_S = 0.5
 PARTITIONS_BY_MODE = {"default": [3], "deployed": [3, MANY_PARTITIONS]}
-KINDS = {"single": WORKLOADS, "expressions": EXPRESSIONS, "transactions": TRANSACTIONS}
-ALL = WORKLOADS | EXPRESSIONS | TRANSACTIONS
 
 
 async def measure(
     requests: Requests, workload: str, connections: int, seconds: float, pids: list[int]
 ) -> tuple[Measured, list[float]]:
     """Warm up, then run one workload. Also returns each process's CPU seconds."""
-    stream = requests.workload(workload, ALL[workload])
+    stream = requests.workload(workload, WORKLOADS[workload])
     await run(requests.endpoint, for_seconds(stream, WARM_UP_S), connections)
     before: list[float] = []
     timed = for_seconds(stream, seconds, lambda: before.extend(cpu_by_process(pids)))
-    measured = await run(requests.endpoint, timed, connections, ANSWER_CHECKS.get(ALL[workload]))
+    measured = await run(requests.endpoint, timed, connections, ANSWER_CHECKS.get(WORKLOADS[workload]))
     return measured, [after - then for after, then in zip(cpu_by_process(pids), before, strict=True)]
 
 
@@ -50,10 +46,8 @@ def row(workload: str, connections: int, measured: Measured, cpu: Sequence[float
     )
 
 
-async def bench(
-    endpoint: str, pids: list[int], connections: list[int], seconds: float, workloads: Iterable[str] = WORKLOADS
-) -> None:
-    """Load a table, measure these workloads, print a table, drop the table."""
+async def bench(endpoint: str, pids: list[int], connections: list[int], seconds: float) -> None:
+    """Load a table, measure the workloads, print a table, drop the table."""
     table = f"bench-{uuid.uuid4()}"
     requests = Requests(endpoint, table)
     prepare(endpoint, table)
@@ -62,7 +56,7 @@ async def bench(
         if loaded.errors:
             sys.exit(f"{loaded.errors} of the items could not be loaded.")
         print("workload       conn     req/s   p50 ms   p99 ms  CPU µs busiest errors")
-        for workload in workloads:
+        for workload in WORKLOADS:
             for count in connections:
                 measured, cpu = await measure(requests, workload, count, seconds, pids)
                 print(row(workload, count, measured, cpu), flush=True)
@@ -82,21 +76,19 @@ def main() -> None:
     parser.add_argument("--routers", default="1", help="of a cluster of its own (1)")
     parser.add_argument("--nodes-per-zone", default="1", help="of a cluster of its own (1)")
     parser.add_argument("--partitions", type=counts, help="of a table in a cluster of its own (3; deployed: 3,100)")
-    parser.add_argument("--workloads", choices=KINDS, default="single", help="what is measured (single)")
     add_modes(parser)
     options = parser.parse_args()
     pids = [int(pid) for pid in options.pids.split(",") if pid]
     own = ["--routers", options.routers, "--nodes-per-zone", options.nodes_per_zone]
     own += ["--leaders", options.leaders] if options.leaders else []
-    connections, workloads = options.connections, KINDS[options.workloads]
     if options.url:
-        uvloop.run(bench(options.url.rstrip("/"), pids, connections, options.seconds, workloads))
+        uvloop.run(bench(options.url.rstrip("/"), pids, options.connections, options.seconds))
         return
     for mode in options.modes:
         for count in options.partitions or PARTITIONS_BY_MODE[mode]:
             with MODES[mode]([*own, *with_partitions(count)]) as (endpoint, processes, _):
                 print(f"\n{mode} mode, partitions: {count}")
-                uvloop.run(bench(endpoint.rstrip("/"), processes, connections, options.seconds, workloads))
+                uvloop.run(bench(endpoint.rstrip("/"), processes, options.connections, options.seconds))
 
 
 if __name__ == "__main__":

@@ -198,6 +198,13 @@ def build(source: Path) -> Path:
     return source
 
 
+def source_of(version: str, folder: Path, parser: argparse.ArgumentParser) -> Path:
+    """Return the folder of a version, which is a checkout's folder or a commit. A commit is built below `folder`."""
+    if Path(version, "trizone/__init__.py").is_file():
+        return Path(version).resolve()
+    return build(checked_out(version, Path(tempfile.mkdtemp(dir=folder)), parser))
+
+
 def _add_options(parser: argparse.ArgumentParser) -> None:
     """Add the options that shape the load."""
     workloads = ["get", "query", "put", "batch"]

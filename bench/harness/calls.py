@@ -36,9 +36,9 @@ def call_raw(endpoint: str, operation: str, body: dict[str, Any], service: str =
     return content
 
 
-def call(endpoint: str, operation: str, body: dict[str, Any]) -> dict[str, Any]:
+def call(endpoint: str, operation: str, body: dict[str, Any], service: str = "DynamoDB") -> dict[str, Any]:
     """One request and its answer. Raises as `call_raw`."""
-    content: dict[str, Any] = json.loads(call_raw(endpoint, operation, body))
+    content: dict[str, Any] = json.loads(call_raw(endpoint, operation, body, service))
     return content
 
 

@@ -21,6 +21,8 @@ class Measured:
     latencies: list[float] = field(default_factory=list)
     errors: int = 0
     seconds: float = 0.0
+    last_error: bytes = b""
+    """The body of the last answer that was an error."""
 
     def percentile(self, fraction: float) -> float:
         """The latency below which this fraction of the answers stayed, in seconds."""
@@ -77,6 +79,7 @@ class _Connection(asyncio.Protocol):
             self._measured.latencies.append(time.perf_counter() - self._sent)
         else:
             self._measured.errors += 1
+            self._measured.last_error = self._buffer[head_end + 4 :]
         self._buffer = b""
         self.send()
 
@@ -139,16 +142,17 @@ def all_of(requests: list[bytes]) -> Callable[[], bytes | None]:
     return lambda: next(left, None)
 
 
-def for_seconds(
-    requests: Iterator[bytes], seconds: float, on_start: Callable[[], None] = lambda: None
-) -> Callable[[], bytes | None]:
-    """Give requests for a fixed duration, which begins with the first. `on_start` is called then."""
+def for_seconds[T](
+    requests: Iterator[T], seconds: float, on_start: Callable[[], None] = lambda: None
+) -> Callable[[], T | None]:
+    """Give requests until they end or the time has passed. It begins with the first, when `on_start` is called."""
 
-    def timed() -> Iterator[bytes]:
+    def timed() -> Iterator[T]:
         on_start()
         end = time.perf_counter() + seconds
-        yield next(requests)
-        while time.perf_counter() < end:
-            yield next(requests)
+        for request in requests:
+            yield request
+            if time.perf_counter() >= end:
+                return
 
     return partial(next, timed(), None)

@@ -28,11 +28,13 @@ TOKEN = "<a new token for every request sent>"
 DATE = "20260101T000000Z"
 
 
-def http_request(endpoint: str, operation: str, body: dict[str, Any], header_lines: str = "") -> bytes:
+def http_request(
+    endpoint: str, operation: str, body: dict[str, Any], header_lines: str = "", service: str = "DynamoDB"
+) -> bytes:
     """Encode one request of DynamoDB's protocol. Each of the further `header_lines` ends with CRLF."""
     content = orjson.dumps(body)
     head = (
-        f"POST / HTTP/1.1\r\nHost: {urlsplit(endpoint).netloc}\r\nX-Amz-Target: DynamoDB_20120810.{operation}\r\n"
+        f"POST / HTTP/1.1\r\nHost: {urlsplit(endpoint).netloc}\r\nX-Amz-Target: {service}_20120810.{operation}\r\n"
         f"Content-Type: application/x-amz-json-1.0\r\nAuthorization: {AUTHORIZATION}\r\nX-Amz-Date: {DATE}\r\n"
         f"{header_lines}Content-Length: {len(content)}\r\n\r\n"
     )

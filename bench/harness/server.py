@@ -10,6 +10,7 @@ import time
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Any
 from urllib.parse import urlsplit
 
 from trizone.toolkit.local.discovery import find_directory
@@ -51,11 +52,16 @@ def running_cluster(
                 data = find_directory(HOST, urlsplit(endpoint).port or 0) or data
             elif "--only" in arguments:
                 data /= arguments[arguments.index("--only") + 1]
-            run = json.loads((data / "run.json").read_text())
-            yield endpoint, [process["pid"] for process in run.get("processes", ())] or [up.pid]
+            yield endpoint, [process["pid"] for run in run_files(data) for process in run["processes"]] or [up.pid]
         finally:
             up.send_signal(signal.SIGINT)
             up.communicate()  # after Ctrl-C, leaving the block would not wait
+
+
+def run_files(data: Path) -> list[dict[str, Any]]:
+    """Return the content of a running cluster's run.json, or of each region's in the order of their names."""
+    paths = [*data.glob("run.json"), *sorted(data.glob("*/run.json"))]
+    return [{"processes": []} | json.loads(path.read_text()) for path in paths]
 
 
 @contextmanager
@@ -84,13 +90,13 @@ def machine_cpu_seconds() -> float:
     return (int(user) + int(nice) + int(system) + int(stolen)) / os.sysconf("SC_CLK_TCK")
 
 
-def settle(pids: Sequence[int]) -> float:
+def settle(pids: Sequence[int], cores_at_rest: float = 0.0) -> float:
     """Wait until the processes have done what a load left behind, such as index updates. The seconds that took."""
     began = time.monotonic()
     while (waited := time.monotonic() - began) < SETTLE_S:
         before = cpu_seconds(pids)
         time.sleep(IDLE_S)
-        if cpu_seconds(pids) - before < IDLE_CORES * IDLE_S:
+        if cpu_seconds(pids) - before < (IDLE_CORES + cores_at_rest) * IDLE_S:
             break
     return waited
 

@@ -17,12 +17,12 @@ from pathlib import Path
 from bench.gigabytes.usage import Meter, reads_and_faults
 from bench.harness.devices import read_device
 from bench.harness.server import cpu_seconds, exiting_on_sigterm, settle, started_cluster
+from bench.harness.turns import install_probe, long_turns
 from bench.latency import inputs, report
 from bench.latency.activities import ACTIVITIES, Stage
 from bench.latency.clients import KINDS, Sample, arriving
 from bench.latency.report import ROLES, Round
 from bench.latency.stalls import watching_disk
-from bench.latency.turns import install_probe, long_turns
 from bench.pairs import ROOT, build, checked_out
 
 OURS = "this checkout"

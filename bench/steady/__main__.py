@@ -23,7 +23,7 @@ from bench.harness import etcd
 from bench.harness.modes import add_modes
 from bench.harness.results import Results
 from bench.harness.server import exiting_on_sigterm
-from bench.pairs import ROOT, build, checked_out
+from bench.pairs import ROOT, source_of
 from bench.steady.generating import program
 from bench.steady.loads import RATES, parse_load
 from bench.steady.measuring import JOBS, STORES, Plan, Turn, measure, measure_beside
@@ -81,11 +81,7 @@ def _begin_trace(path: Path, parser: argparse.ArgumentParser) -> None:
 def _versions(options: argparse.Namespace, folder: Path, parser: argparse.ArgumentParser) -> list[Version]:
     versions = [Version(OURS, ROOT, options.new)]
     for name in dict.fromkeys(options.against):
-        if Path(name, "trizone/__init__.py").is_file():
-            source = Path(name).resolve()
-        else:
-            source = build(checked_out(name, Path(tempfile.mkdtemp(dir=folder)), parser))
-        versions.append(Version(name, source, options.old))
+        versions.append(Version(name, source_of(name, folder, parser), options.old))
     return versions
 
 

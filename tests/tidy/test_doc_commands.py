@@ -114,4 +114,4 @@ def test_the_checks_find_wrong_commands(capsys):
     assert found == [("trizone", "node", "list"), ("trizone", "up", "--prot", "1"), ("make",)]
     assert "--prot" in trizone_error(found[1][1:], capsys)
     with pytest.raises(SystemExit):
-        check_program("bench", ["--workloads", "none"])
+        check_program("bench", ["--leaders", "none"])

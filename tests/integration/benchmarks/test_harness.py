@@ -9,7 +9,6 @@ from argparse import Namespace
 from importlib import import_module
 from itertools import islice
 from pathlib import Path
-from typing import Any
 from urllib.error import HTTPError
 from xml.etree import ElementTree
 
@@ -17,16 +16,14 @@ import pytest
 import uvloop
 
 from bench import sick_nodes
-from bench.__main__ import ALL, bench, measure
+from bench.__main__ import bench, measure
 from bench.comparison import COMPARISON, INDEX_KEYS, TABLE_WORKLOADS
-from bench.expressions import EXPRESSIONS
 from bench.harness import requests
 from bench.harness.calls import call, prepare
 from bench.harness.load import Measured, all_of, run
 from bench.harness.requests import ANSWER_CHECKS, WORKLOADS, Requests, http_request
 from bench.harness.results import Results
 from bench.peers import INDEXED, compare, running
-from bench.transactions import TRANSACTIONS
 
 pytestmark = pytest.mark.extended
 
@@ -45,18 +42,17 @@ async def test_every_workload_is_measured(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("workloads", [EXPRESSIONS, TRANSACTIONS, COMPARISON])
 async def test_other_workloads_are_measured(
-    workloads: dict[str, Any], trizone: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+    trizone: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(requests, "ITEMS", 50)
     monkeypatch.setattr(requests, "QUERY_PARTITIONS", 2)
     monkeypatch.setattr(requests, "PREPARED", 100)
     monkeypatch.setattr("bench.__main__.WARM_UP_S", 0.05)
-    monkeypatch.setattr("bench.__main__.ALL", ALL | COMPARISON)
-    await bench(trizone, [], [1], 0.2, workloads)
+    monkeypatch.setattr("bench.__main__.WORKLOADS", COMPARISON)
+    await bench(trizone, [], [1], 0.2)
     _, *rows = capsys.readouterr().out.splitlines()
-    assert [row[:14].strip() for row in rows] == list(workloads)
+    assert [row[:14].strip() for row in rows] == list(COMPARISON)
     assert all(row.split()[-1] == "0" for row in rows), "one client is in nobody's way"
 
 
@@ -64,6 +60,7 @@ async def test_wrong_answers_and_broken_connections_are_errors(trizone: str) -> 
     nonsense = http_request(trizone, "GetItem", {})
     measured = await run(trizone, all_of([nonsense] * 3), connections=1)
     assert (measured.errors, measured.latencies) == (3, [])
+    assert b"ValidationException" in measured.last_error
 
     async def hang_up(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.close()

@@ -9,7 +9,6 @@ from unittest.mock import patch
 import pytest
 import uvloop
 
-from bench.__main__ import ALL
 from bench.comparison import COMPARISON
 from bench.harness.calls import prepare
 from bench.harness.load import all_of, run
@@ -52,7 +51,7 @@ def test_a_deployed_cluster_takes_every_workload_but_only_with_current_signature
         assert errors(made.loading()) == 0
         with patch("time.time", return_value=time.time() - 3_600):
             expired = made.loading()[0]
-            workloads = {name: made.workload(name, make) for name, make in (ALL | COMPARISON).items()}
+            workloads = {name: made.workload(name, make) for name, make in COMPARISON.items()}
         assert errors([expired, made.raw("ListTables", {})]) == 2, "the policy does not allow ListTables"
         assert not [name for name, requests in workloads.items() if errors(list(islice(requests, 2)))]
 

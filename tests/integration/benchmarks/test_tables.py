@@ -5,10 +5,6 @@ import pytest
 pytestmark = pytest.mark.slow
 
 
-def test_creating_tables_is_timed(output_of):
-    assert "2 tables: median" in output_of("bench.many_tables --tables 2 --rounds 1", TURN_TABLES=2)
-
-
 def test_memory_is_measured_while_tables_come_and_go(output_of):
     rows = output_of("bench.table_cycles --cycles 3 --step 2").splitlines()
     assert [row.split()[0] for row in rows] == ["cycles", "0", "2", "3"]

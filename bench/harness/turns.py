@@ -1,4 +1,4 @@
-"""Installs `probe.py` in the services, and reports the longest turns of their event loops."""
+"""Installs `turn_probe.py` in the services, and reports the longest turns of their event loops."""
 
 import json
 import os
@@ -13,19 +13,25 @@ CALLBACKS_SHOWN = 3
 
 def install_probe(folder: Path) -> None:
     """Make all services that start from now on record their turns in this folder."""
-    shutil.copy(Path(__file__).with_name("probe.py"), folder / "sitecustomize.py")
+    shutil.copy(Path(__file__).with_name("turn_probe.py"), folder / "sitecustomize.py")
     os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, (str(folder), os.environ.get("PYTHONPATH"))))
+
+
+def recorded(folder: Path, began: float, ended: float) -> Iterator[tuple[str, list[tuple[float, str]]]]:
+    """Yield each service's name and its records of this period: CPU seconds, and a callback's name or "" for a turn."""
+    for path in sorted(folder.glob("*.turns")):
+        rows = map(json.loads, path.read_text().split("\n")[:-1])  # the last line may be incomplete
+        yield path.stem, [(seconds, name) for at, seconds, name in rows if began <= at <= ended]
 
 
 def long_turns(folder: Path, began: float, ended: float) -> Iterator[str]:
     """Yield lines about each service's long turns in this period, and about the callbacks behind them."""
-    for path in sorted(folder.glob("*.turns")):
-        rows = map(json.loads, path.read_text().split("\n")[:-1])  # the last line may be incomplete
-        found = [(seconds, name) for at, seconds, name in rows if began <= at <= ended and seconds > LONG_S]
+    for service, records in recorded(folder, began, ended):
+        found = [(seconds, name) for seconds, name in records if seconds > LONG_S]
         turns = [seconds for seconds, name in found if not name]
         if turns:
             summary = f"{len(turns)} turns over {1e3 * LONG_S:.0f} ms, {sum(turns):.2f} s in all"
-            yield f"  {path.stem}: {summary}, the longest {1e3 * max(turns):.0f} ms"
+            yield f"  {service}: {summary}, the longest {1e3 * max(turns):.0f} ms"
             yield from _callbacks([each for each in found if each[1]])
 
 
