@@ -61,7 +61,7 @@ def test_a_load_whose_requests_are_refused_fails_with_the_answer(trizone, tmp_pa
 @pytest.mark.slow
 @pytest.mark.usefixtures("_without_waits")
 def test_a_case_is_compared_with_another_checkout_and_its_turns_are_timed(output_of):
-    output = output_of(f"bench.width --only limit-put-numbers --against {ROOT} --seconds 0.2")
+    output = output_of(f"bench.width.__main__ --only limit-put-numbers --against {ROOT} --seconds 0.2")
     costs, *holds = re.findall(r"^limit-put-numbers +(.*)", output, re.MULTILINE)
     assert re.fullmatch(r"request +\d+/\d+( +[\d,.]+){7}", costs)
     assert [line.split()[0].isdigit() for line in holds] == [True, True], "a router parses 1 MB for over 2 ms"
@@ -73,5 +73,5 @@ def test_a_case_is_compared_with_another_checkout_and_its_turns_are_timed(output
 @pytest.mark.parametrize("setup", Setup)
 def test_every_case_runs(setup, output_of):
     cases = [case._replace(size=min(case.size, 2)) for case in CASES if case.setup is setup]
-    output = output_of("bench.width --measure loops", CASES=cases)
+    output = output_of("bench.width.__main__ --measure loops", CASES=cases)
     assert [line.split()[0] for line in output.splitlines()[3:]] == [case.name for case in cases]
