@@ -17,7 +17,7 @@ from trizone.dynamo.errors import ApiError, condition_failed
 from trizone.dynamo.expressions import condition as conditions
 from trizone.dynamo.expressions import tree
 from trizone.dynamo.expressions import update as updates
-from trizone.dynamo.expressions.excerpt import Reach, dump_excerpt, excerpt_of, reach_of_condition, reach_of_update
+from trizone.dynamo.expressions.excerpt import dump_excerpt, excerpt_of, reach_of_condition, reach_of_update
 from trizone.dynamo.expressions.growth import growth
 from trizone.dynamo.expressions.lazy_item import LazyItem, view_of
 from trizone.dynamo.indexes import local_entries_size
@@ -42,7 +42,7 @@ class OldItem(msgspec.Struct, frozen=True):
         """Canonical JSON, empty when there is no item."""
         return b"" if self.stored is None else codec.body_of(self.stored)
 
-    def item(self) -> ItemView:
+    def item(self) -> Item | LazyItem:
         """Return the item, {} when there is none."""
         return {} if self.stored is None else view_of(codec.body_of(self.stored), self.size)
 
@@ -128,7 +128,7 @@ def decide_write(write: ItemWrite, old: OldItem, table: Table | None) -> Outcome
 def _update_item(
     update: storage_pb2.Update, actions: tree.Update, values: list[AttributeValue], old: OldItem, item: Item
 ) -> Changed:
-    """Apply an update to the whole item, or to the key of a missing one. Raises ApiError."""
+    """Apply an update to all attributes that matter to its result, or to a missing item's key. Raises ApiError."""
     result = updates.apply_update(actions, item, values)
     size = item_size(result.item)
     if size > ITEM_SIZE_MAX:
@@ -140,10 +140,24 @@ def _update_item(
 def _update_large_item(
     update: storage_pb2.Update, actions: tree.Update, values: list[AttributeValue], old: OldItem, item: LazyItem
 ) -> Changed:
-    """Apply an update to an excerpt of the item, or to all of it if that is cheaper. Raises ApiError."""
-    reach = reach_of_update(update.tree)
-    if _needs_most(actions, reach, item, len(old.stored or b"")):
+    """Apply an update to an item with many values, in the way that decodes the least. Raises ApiError."""
+    length = len(old.stored or b"")
+    if len(actions) * EXCERPT_BYTES_PER_ACTION > length:
         return _update_item(update, actions, values, old, load(old.body))
+    reach = reach_of_update(update.tree)
+    discarded = {name for name, below in reach.below.items() if below.is_discarded and name in item}
+    discards_most = 2 * sum([len(item.encoded[name]) for name in discarded]) > length
+    if discards_most and update.return_values != storage_pb2.Update.UPDATED_OLD:
+        rest = {name: value for name, value in item.encoded.items() if name not in discarded}
+        return _update_item(update, actions, values, old, load(dump_excerpt(rest)))
+    return _update_excerpt(update, actions, values, old, item)
+
+
+def _update_excerpt(
+    update: storage_pb2.Update, actions: tree.Update, values: list[AttributeValue], old: OldItem, item: LazyItem
+) -> Changed:
+    """Apply an update to an excerpt of the item, whose size then follows from the old one. Raises ApiError."""
+    reach = reach_of_update(update.tree)
     excerpt = excerpt_of(item.encoded, reach, values)
     try:
         result = updates.apply_update(actions, excerpt, values)
@@ -158,14 +172,6 @@ def _update_large_item(
     if update.return_values == storage_pb2.Update.UPDATED_NEW and _shifts_elements(result):
         result = msgspec.structs.replace(result, item=load(body))  # its paths may now lead into stand-ins
     return Changed(body, size, _return_values(update.return_values, old, excerpt, body, result))
-
-
-def _needs_most(actions: tree.Update, reach: Reach, item: LazyItem, length: int) -> bool:
-    """Return whether an update has many actions for an item of this length, or reads or replaces over half of it."""
-    if len(actions) * EXCERPT_BYTES_PER_ACTION > length:
-        return True
-    read = [item.encoded.get(name, b"") for name, below in reach.below.items() if below.is_read]
-    return 2 * sum(map(len, read)) > length
 
 
 def _shifts_elements(result: updates.UpdateResult) -> bool:

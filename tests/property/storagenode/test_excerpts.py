@@ -159,7 +159,7 @@ def outcome(item, *request):
 @pytest.mark.parametrize(("seed", "decoded_bytes_max"), [(1, len('{"L":[]}')), (2, len('{"L":[]}')), (3, 60)])
 def test_random_updates_and_conditions(seed, decoded_bytes_max, monkeypatch):
     monkeypatch.setattr(lazy_item, "EAGER_SYNTAX_BYTES_MAX", 0)
-    monkeypatch.setattr(evaluation, "_needs_most", lambda *_: False)
+    monkeypatch.setattr(evaluation, "EXCERPT_BYTES_PER_ACTION", 0)
     monkeypatch.setattr(excerpt, "DECODED_BYTES_MAX", decoded_bytes_max)
     monkeypatch.setattr(sets, "BISECTION_COST", 1)
     dice, seen = random.Random(seed), Counter()
@@ -224,6 +224,15 @@ def test_undecoded_elements_count_towards_the_size_limit(update, excess, error):
     found = outcome(item, compiled.update, None, compiled.values)
     assert found == plain_outcome(item, compiled.update, None, compiled.values, "NONE")
     assert found[1] == ITEM_SIZE_MAX if error is None else found.startswith(error)
+
+
+@pytest.mark.parametrize("update", ["SET v = :x", "SET w = :x REMOVE v"])
+def test_a_large_attribute_is_discarded_without_being_decoded(update):
+    body = b'{"k":{"S":"key"},"v":{"L":[%b1e999]}}' % (b'{"N":"1"},' * 500)
+    compiled = compile_expressions(update=update, values={":x": {"S": "new"}})
+    changed = decide_update(message_of(compiled.update, None, compiled.values), stored(body, 2000))
+    item = {"k": {"S": "key"}, update.split()[1]: {"S": "new"}}
+    assert (changed.body, changed.size) == (dump(item), len("kkeyvnew"))
 
 
 @pytest.mark.parametrize(

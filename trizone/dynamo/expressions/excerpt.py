@@ -31,14 +31,20 @@ _encode = msgspec.json.Encoder().encode
 class Reach:
     """What an expression needs of one value, or of the item. With nothing set, that is only the value's type."""
 
-    __slots__ = ("below", "is_counted", "is_kept", "is_read", "sought")
+    __slots__ = ("below", "is_counted", "is_kept", "is_read", "is_replaced", "sought")
 
     def __init__(self) -> None:
         self.below: dict[Any, Reach] = {}  # by the next step of each path that leads through the value
-        self.is_read = False  # it is compared, copied, replaced or removed, so all of it is needed
+        self.is_read = False  # it is compared or copied, so all of it is needed
+        self.is_replaced = False  # or removed, so its size is needed
         self.is_counted = False  # by `size`
         self.is_kept = False  # it becomes a part of the value that replaces it
         self.sought: list[int] = []  # the slots of the values that `contains` looks for in it
+
+    @property
+    def is_discarded(self) -> bool:
+        """Whether the value is replaced or removed, and no action looks at it."""
+        return self.is_replaced and not self.is_read and not self.below
 
     def at(self, path: tree.Path) -> Reach:
         """Return the reach for the value at this path, which is added if necessary."""
@@ -95,7 +101,9 @@ def reach_of_update(encoded: bytes) -> Reach:
             others.remove(action.path)
             _add_read(reach, others)
         else:
-            _add_read(reach, tree.leaves_of(action))
+            reach.at(action.path).is_replaced = True
+            if isinstance(action, tree.Set):
+                _add_read(reach, tree.leaves_of(action.operand))
     return reach
 
 
@@ -125,8 +133,9 @@ def excerpt_of(attributes: Mapping[str, Raw], reach: Reach, values: Sequence[Att
 
 
 def _value(encoded: Raw, reach: Reach, values: Sequence[AttributeValue]) -> Any:
-    # An update may measure all of a value that it keeps, so that must have no `Raw` in it.
-    if len(encoded) <= DECODED_BYTES_MAX or reach.is_read or (reach.is_kept and reach.below):
+    if len(encoded) <= DECODED_BYTES_MAX or reach.is_read or reach.is_replaced:
+        return _decode(encoded)
+    if reach.is_kept and reach.below:  # an update may measure a value that it keeps, which a `Raw` would not allow
         return _decode(encoded)
     if not (reach.below or reach.is_counted or reach.sought):
         return _unopened(encoded)

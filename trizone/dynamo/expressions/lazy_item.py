@@ -10,7 +10,7 @@ from typing import Any
 import msgspec
 import orjson
 
-from trizone.dynamo.values import AttributeValue, Item, ItemView
+from trizone.dynamo.values import AttributeValue, Item
 
 EAGER_SYNTAX_BYTES_MAX = 1024
 """The most by which an item's JSON may exceed its DynamoDB size for it to be decoded at once.
@@ -22,7 +22,7 @@ _split = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 _decode = msgspec.json.Decoder().decode
 
 
-def view_of(body: bytes, size: int = 0) -> ItemView:
+def view_of(body: bytes, size: int = 0) -> Item | LazyItem:
     """Return the item with this canonical JSON: a `LazyItem` if it has many values, and otherwise a dict.
 
     Its `size`, if known, tells many values from a few long ones.
