@@ -117,7 +117,11 @@ def _selected(
 ) -> Steps[list[bytes]]:
     if item_filter is not None:
         bodies = yield from item_filter.passing(bodies, size)
-    return bodies if project is None else project(bodies)
+    if project is None:
+        return bodies
+    if sum(map(len, bodies)) > STORED_SLICE_BYTES:  # one item of very many values, which was enough work to read
+        yield
+    return project(bodies)
 
 
 def run_slice(store: StoreRows | RowHistory, request: storage_pb2.Query, page: PartitionPage, schema: Table) -> bool:

@@ -442,6 +442,14 @@ def test_looks_at_several_items_never_see_half_a_transaction(client: Client, ite
     assert reader(0) == 0
 
 
+def test_a_look_at_parts_of_large_items(client: Client, items: Items) -> None:
+    """However the ten items are spread over three partitions, one has more than it projects in a step."""
+    numbers = [{"N": str(number)} for number in range(10)]
+    write(client, *(items.put(each["N"], n=each, text={"S": "x" * 390_000}) for each in numbers))
+    gets = [{"Get": items.get(each["N"])["Get"] | {"ProjectionExpression": "n"}} for each in numbers]
+    assert client.transact_get_items(TransactItems=gets)["Responses"] == [{"Item": {"n": each}} for each in numbers]
+
+
 def test_a_look_at_what_is_missing_and_at_parts(client: Client, items: Items, other: str) -> None:
     """A missing item also costs 2 units."""
     elsewhere = Items(other)

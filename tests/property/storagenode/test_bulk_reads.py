@@ -207,6 +207,12 @@ def test_a_long_filter_takes_many_steps_on_the_rows_as_they_were_read(rows, elem
     assert page.items == list(map(dump, items))
 
 
+def test_an_item_of_very_many_values_is_read_and_projected_in_separate_steps():
+    leader = filled([item("a", 0, v={"L": [{"S": ""}] * 40_000})])
+    page, calls = finished_page(leader, storage_pb2.Query(projection=tree.encode((tree.Path(("v", 7)),))))
+    assert (page.rows, calls) == (b'{"v":{"L":[{"S":""}]}}', 2)
+
+
 def test_a_large_transaction_is_projected_in_steps_from_the_rows_of_one_moment():
     leader = filled(item("a", sk, v={"S": "x" * 400_000}, n={"N": "1"}) for sk in range(5))
     gets = [storage_pb2.Get(key=key("a", sk), projection=tree.encode((tree.Path(("n",)),))) for sk in range(6)]

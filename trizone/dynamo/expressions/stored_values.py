@@ -77,8 +77,9 @@ class AttributePicker:
 @lru_cache(maxsize=256)
 def _typed_decoder(names: frozenset[str]) -> Callable[[bytes], list[EncodedMembers]]:
     """Return a decoder of a list of items that makes no object for any other attribute."""
-    named: Any = TypedDict("named", dict.fromkeys(names, Raw), total=False)  # type: ignore[misc]
-    return msgspec.json.Decoder(list[named]).decode
+    named = TypedDict("named", dict.fromkeys(names, Raw), total=False)  # type: ignore[misc]
+    decoder: msgspec.json.Decoder[Any] = msgspec.json.Decoder(list[named])
+    return decoder.decode
 
 
 class OpenedColumn(NamedTuple):
