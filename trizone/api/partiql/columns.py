@@ -4,6 +4,7 @@ Each selected path is a column, named by its last step: `SELECT a.b` returns row
 """
 
 from collections.abc import Iterator, Sequence
+from operator import itemgetter
 
 import msgspec
 
@@ -39,7 +40,8 @@ def rows(select: Select, items: Sequence[bytes]) -> Steps[bytes]:
     """Return the result rows as comma-separated JSON. Each element of `items` holds items in the same format."""
     if not has_columns(select):
         return b",".join(items)
-    paths = select.projection or ()
+    # Sorted names make the rows canonical.
+    names, paths = zip(*sorted(zip(select.names, select.projection or (), strict=True), key=itemgetter(0)), strict=True)
     picker = AttributePicker(tree.attributes_of(paths))
     converted = []
     for chunk in items:
@@ -47,7 +49,7 @@ def rows(select: Select, items: Sequence[bytes]) -> Steps[bytes]:
             yield
             encoded = EncodedColumns(picker.pick(some))
             cells = zip(*[encoded.at(path.steps) for path in paths], strict=True)
-            converted.append(dump_encoded([_row(select.names, each) for each in cells])[1:-1])
+            converted.append(dump_encoded([_row(names, each) for each in cells])[1:-1])
     return b",".join(converted)
 
 

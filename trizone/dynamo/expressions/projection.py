@@ -33,7 +33,7 @@ def project(paths: Projection, item: ItemView) -> Item:
 
 def projector(paths: Projection) -> Projector:
     """Return the function that does what `project` does to stored items."""
-    wanted = _tree(paths)
+    wanted = _tree(tuple(sorted(paths, key=lambda path: list(map(str, path.steps)))))  # names in canonical order
     pick = AttributePicker(wanted).pick
     if any(wanted.values()):
         return lambda bodies: [dump_encoded(_members(wanted, item)) for item in pick(bodies)]

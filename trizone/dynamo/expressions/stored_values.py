@@ -45,8 +45,8 @@ class OpenedValue(TypedDict, total=False):
 
 
 open_value = msgspec.json.Decoder(OpenedValue).decode
-dump_encoded = msgspec.json.Encoder(order="sorted").encode
-"""Gives the bytes of `values.dump`, which cannot embed a `Raw`."""
+dump_encoded = msgspec.json.Encoder().encode
+"""Gives the bytes of `values.dump`, which cannot embed a `Raw`, if names are in order. msgspec's sort is quadratic."""
 
 _open_column = msgspec.json.Decoder(list[OpenedValue | None]).decode
 _all_attributes = msgspec.json.Decoder(list[dict[str, Raw]]).decode
@@ -67,11 +67,11 @@ class AttributePicker:
         self._is_typed = len(names) <= TYPED_NAMES_MAX and len(spelled) <= TYPED_CHARACTERS_MAX and spelled.isascii()
 
     def pick(self, bodies: Iterable[bytes | Raw]) -> list[EncodedMembers]:
-        """Return the named attributes that each item has, in any order."""
+        """Return the named attributes that each item has, in the order of their names."""
         text, names = json_list(bodies), self._names
         if len(text) >= TYPED_BYTES_MIN and self._is_typed:
             return _typed_decoder(frozenset(names))(text)
-        return [{name: item[name] for name in names & item.keys()} for item in _all_attributes(text)]
+        return [{name: item[name] for name in sorted(names & item.keys())} for item in _all_attributes(text)]
 
 
 @lru_cache(maxsize=256)
