@@ -141,10 +141,13 @@ def _export(trial: Trial) -> None:
     name, recovery = filled_table(trial), {"PointInTimeRecoveryEnabled": True}
     trial.cluster.call("UpdateContinuousBackups", TableName=name, PointInTimeRecoverySpecification=recovery)
     table = trial.cluster.describe(name)["TableArn"]
+    (trial.cluster.data / "archive/buckets/bench").mkdir(parents=True, exist_ok=True)
     with trial.measuring(trial.size):
         started = trial.cluster.call("ExportTableToPointInTime", TableArn=table, S3Bucket="bench")
         describe = partial(trial.cluster.call, "DescribeExport", ExportArn=started["ExportDescription"]["ExportArn"])
-        wait_until(lambda: describe()["ExportDescription"]["ExportStatus"] == "COMPLETED", "the export")
+        wait_until(lambda: describe()["ExportDescription"]["ExportStatus"] != "IN_PROGRESS", "the export")
+    if failure := describe()["ExportDescription"].get("FailureMessage"):
+        raise CaseError(failure)
 
 
 CASES = [
