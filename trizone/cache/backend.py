@@ -10,6 +10,7 @@ import logging
 import ssl
 from collections import defaultdict
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, Final
 
 import msgspec
@@ -32,6 +33,8 @@ from trizone.cluster.net.aws_client import AwsClient, body_of
 from trizone.cluster.net.http_client import HttpError
 from trizone.cluster.net.trust import trusting
 from trizone.cluster.runtime.clock import Clock
+from trizone.cluster.runtime.json_steps import PIECE_BYTES, JsonPieces
+from trizone.cluster.runtime.step_runner import StepRunner
 from trizone.cluster.security.signing import SigningKey
 from trizone.cluster.settings import SettingsError
 from trizone.dynamo.errors import NOT_AN_API_ERROR, ApiError, internal, unavailable, validation
@@ -66,6 +69,8 @@ class RouterBackend:
             settings.router_endpoint, key if key.access_key else None, clock, trusted, ANSWER_BYTES_MAX
         )
         self._name, self._clock, self._refusal_reason = settings.dax_cluster_name, clock, refusal_reason
+        self.steps = StepRunner(clock)
+        """Runs the cache's long computations, so that they share their turns."""
         self._slots_by_path = defaultdict[str, asyncio.Semaphore](lambda: asyncio.Semaphore(CALLS_MAX))
         self._auth_off_until = self._outage_expected_until = float("-inf")
         self._has_logged_outage = False
@@ -86,7 +91,12 @@ class RouterBackend:
             body = orjson.dumps(request)
         except orjson.JSONEncodeError as error:
             raise validation(f"A name or value cannot be sent: {error}") from None
-        return self._decoded(await self._send("POST", "/", headers, body), dict[str, Any])
+        answer = await self._send("POST", "/", headers, body)
+        if len(answer) > PIECE_BYTES and answer.startswith(b"{"):
+            with suppress(orjson.JSONDecodeError):  # `_decoded` reports that
+                response: dict[str, Any] = await self.steps.run(JsonPieces().decode(answer))
+                return response
+        return self._decoded(answer, dict[str, Any])
 
     async def store_list(self, list_id: int, names: list[str], /) -> None:
         """Store a list of attribute names under its id. It is durable once this returns."""

@@ -27,6 +27,7 @@ from trizone.cache.wire.requests import attribute_names
 from trizone.cache.wire.results import success
 from trizone.cache.wire.values import list_id
 from trizone.cache.writes import Writes
+from trizone.cluster.runtime.step_runner import StepRunner
 from trizone.dynamo.errors import ApiError, validation
 
 LARGE_CALL_BYTES = 16 << 10
@@ -70,6 +71,7 @@ class DaxCache:
         self,
         backend: Backend,
         now: Callable[[], float],
+        steps: StepRunner,
         *,
         bytes_max: int,
         record_ttl_s: float,
@@ -85,7 +87,8 @@ class DaxCache:
         self._large_calls = asyncio.Semaphore(LARGE_CALLS_MAX)
         self._clock = CacheClock(now)
         store = CacheStore(self._clock.time, bytes_max)
-        self._parts = Parts(backend, store, NameLists(backend), KnownTables(backend, now), record_ttl_s, query_ttl_s)
+        lists, tables = NameLists(backend), KnownTables(backend, now)
+        self._parts = Parts(backend, store, lists, tables, steps, record_ttl_s, query_ttl_s)
         self._reads, self._writes = Reads(self._parts), Writes(self._parts, self._clock, refresh_delay_s)
         self._methods: dict[str, Callable[[DaxSession, DaxCall], Awaitable[bytes]]] = {
             **dict.fromkeys(_CACHED, self._reads.single),

@@ -28,6 +28,7 @@ from trizone.cache.wire.expressions import Paths
 from trizone.cache.wire.keys import read_key, wire_key
 from trizone.cache.wire.requests import Decoder
 from trizone.cache.wire.results import ITEM, DaxError, Encoder, success
+from trizone.cluster.runtime.step_runner import StepRunner
 from trizone.dynamo.errors import ApiError, validation
 from trizone.dynamo.values import Item, load
 
@@ -46,6 +47,7 @@ class Parts:
     store: CacheStore
     lists: NameLists
     tables: KnownTables
+    steps: StepRunner
     record_ttl_s: float
     query_ttl_s: float
     counts: Counter[str] = field(default_factory=Counter)
@@ -213,7 +215,8 @@ class Reads:
             entry = await self._parts.entry(table, response.get("Item"))
             return success(results.with_capacity(_result(entry, read.paths), response)), entry
         encoder = Encoder()
-        page = encoder.page(table.schema, response, read.paths, of_index="IndexName" in read.request)
+        encoding = encoder.page(table.schema, response, read.paths, of_index="IndexName" in read.request)
+        page = await self._parts.steps.run(encoding)
         await self._parts.lists.keep(encoder.lists)
         entry = CacheEntry(table.id, success(page))
         return success(results.with_capacity(page, response)) if "ConsumedCapacity" in response else entry.reply, entry

@@ -62,6 +62,7 @@ class CacheService:
         self.cache = DaxCache(
             self._backend,
             clock.boottime,
+            self._backend.steps,
             bytes_max=settings.dax_bytes_max,
             record_ttl_s=settings.dax_record_ttl,
             query_ttl_s=settings.dax_query_ttl,

@@ -5,6 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from tests.support.endpoint import new_table
 from trizone import Cluster
 from trizone.cache.backend import DECISION_S, RouterBackend
 from trizone.cluster.cache_routes import PATH
@@ -49,6 +50,27 @@ async def test_at_a_limit_only_known_lists_are_accepted(backend, monkeypatch, li
 async def test_a_list_is_refused_if_it_is_too_long(backend):
     with pytest.raises(ApiError, match="at most"):
         await backend.store_list(5, ["n" * dax_service.LIST_BYTES_MAX])
+
+
+async def test_a_large_answer_is_decoded_in_steps(backend, monkeypatch):
+    await backend.call("CreateTable", new_table("large", "id:S"))
+    item = {"id": {"S": "a"}, "many": {"L": [{"N": str(number)} for number in range(30_000)]}}
+    await backend.call("PutItem", {"TableName": "large", "Item": item})
+    counts, run = [], backend.steps.run
+
+    def counted(steps):
+        counts.append(0)
+        while True:
+            try:
+                next(steps)
+            except StopIteration as end:
+                return end.value
+            counts[-1] += 1
+            yield
+
+    monkeypatch.setattr(backend.steps, "run", lambda steps: run(counted(steps)))
+    assert (await backend.call("Scan", {"TableName": "large", "ConsistentRead": True}))["Items"] == [item]
+    assert counts[0] > 3
 
 
 async def test_errors_carry_the_item_and_the_reasons(backend):

@@ -11,6 +11,8 @@ from trizone.cache.ports import Announced
 from trizone.cache.wire.calls import MAGIC, METHODS
 from trizone.cache.wire.cbor import CborReader, Tagged, read_all, write
 from trizone.cache.wire.values import list_id
+from trizone.cluster.runtime.clock import SystemClock
+from trizone.cluster.runtime.step_runner import StepRunner
 from trizone.dynamo.errors import ApiError
 
 GREETING = write(MAGIC, 0, None, {"UserAgent": "test"}, 0)
@@ -86,7 +88,8 @@ class OneItemBackend:
 
 
 def new_cache():
-    return DaxCache(OneItemBackend(), lambda: 0.0, bytes_max=1 << 20, record_ttl_s=9, query_ttl_s=9, refresh_delay_s=9)
+    times = {"record_ttl_s": 9, "query_ttl_s": 9, "refresh_delay_s": 9}
+    return DaxCache(OneItemBackend(), lambda: 0.0, StepRunner(SystemClock()), bytes_max=1 << 20, **times)
 
 
 class Peer(asyncio.Transport):

@@ -13,11 +13,12 @@ UNSIGNED, NEGATIVE, BYTES, TEXT, ARRAY, MAP, TAG, SIMPLE = range(8)
 # Tags: the standard ones, and then DAX's own.
 BIG_UNSIGNED, BIG_NEGATIVE, DECIMAL = 2, 3, 4
 STRING_SET, NUMBER_SET, BINARY_SET, LIST_INDEX = 3321, 3322, 3323, 3324
+FALSE, TRUE, NULL = 0xF4, 0xF5, 0xF6
 MORE: Final = object()
 """What `CborReader.take` returns before a value is complete."""
 
 _TAGS = frozenset((BIG_UNSIGNED, BIG_NEGATIVE, DECIMAL, STRING_SET, NUMBER_SET, BINARY_SET, LIST_INDEX))
-_CONSTANTS = {0xF4: False, 0xF5: True, 0xF6: None}
+_CONSTANTS = {FALSE: False, TRUE: True, NULL: None}
 _FLOATS = {0xF9: ">e", 0xFA: ">f", 0xFB: ">d"}
 _BREAK = 0xFF
 _BIG_SIZE_MAX = 128  # DynamoDB's largest number takes 53 bytes
@@ -44,6 +45,12 @@ class Tagged:
 
 class OpenMap(dict[Any, Any]):
     """A map that is written with an indefinite length."""
+
+
+class Encoded(bytearray):
+    """Values that are already CBOR, and are written as they are."""
+
+    __slots__ = ()
 
 
 def expect[T](value: object, kind: type[T]) -> T:
@@ -212,30 +219,30 @@ def write(*values: Any) -> bytes:
 
 
 def _write(out: bytearray, value: Any) -> None:
-    if isinstance(value, (str, bytes)):
-        major, content = (TEXT, value.encode()) if isinstance(value, str) else (BYTES, value)
-        out += _head(major, len(content))
-        out += content
+    if isinstance(value, Encoded):
+        out += value
+    elif isinstance(value, (str, bytes)):
+        out += text(value) if isinstance(value, str) else byte_string(value)
     elif value is None or isinstance(value, bool):
-        out.append(0xF6 if value is None else 0xF4 + value)
+        out.append(NULL if value is None else FALSE + value)
     elif isinstance(value, int):
-        out += _integer(value)
+        out += integer(value)
     elif isinstance(value, float):
         out += struct.pack(">Bd", 0xFB, value)
     elif isinstance(value, Tagged):
-        out += _head(TAG, value.tag)
+        out += head(TAG, value.tag)
         _write(out, value.value)
     elif isinstance(value, dict):
         _write_map(out, value)
     else:
-        out += _head(ARRAY, len(value))
+        out += head(ARRAY, len(value))
         for member in value:
             _write(out, member)
 
 
 def _write_map(out: bytearray, members: dict[Any, Any]) -> None:
     is_open = isinstance(members, OpenMap)
-    out += bytes((MAP << 5 | 31,)) if is_open else _head(MAP, len(members))
+    out += bytes((MAP << 5 | 31,)) if is_open else head(MAP, len(members))
     for name, member in members.items():
         _write(out, name)
         _write(out, member)
@@ -243,15 +250,37 @@ def _write_map(out: bytearray, members: dict[Any, Any]) -> None:
         out.append(_BREAK)
 
 
-def _integer(value: int) -> bytes:
+def text(content: str) -> bytes:
+    """Encode a string."""
+    data = content.encode()
+    return (_TEXT_HEADS[size] if (size := len(data)) < 256 else head(TEXT, size)) + data
+
+
+def byte_string(content: bytes | bytearray) -> bytes:
+    """Encode bytes."""
+    return head(BYTES, len(content)) + content
+
+
+def integer(value: int) -> bytes:
+    """Encode an integer of any size."""
     major, magnitude = (NEGATIVE, ~value) if value < 0 else (UNSIGNED, value)
     if magnitude < 1 << 64 and value != -(1 << 53):  # the JavaScript client can read that one only with a tag
-        return _head(major, magnitude)
-    return write(Tagged(BIG_UNSIGNED + major, magnitude.to_bytes((magnitude.bit_length() + 7) // 8, "big")))
+        return head(major, magnitude)
+    return head(TAG, BIG_UNSIGNED + major) + byte_string(magnitude.to_bytes((magnitude.bit_length() + 7) // 8))
 
 
-def _head(major: int, argument: int) -> bytes:
+def head(major: int, argument: int) -> bytes:
+    """Encode the shortest head with this argument, which is below 2^64."""
     if argument < 24:
-        return bytes((major << 5 | argument,))
-    width = (argument >= 1 << 8) + (argument >= 1 << 16) + (argument >= 1 << 32)
-    return bytes((major << 5 | 24 + width,)) + argument.to_bytes(1 << width, "big")
+        return (major << 5 | argument).to_bytes()
+    if argument < 1 << 8:
+        return _pack_8_bits(major << 5 | 24, argument)
+    if argument < 1 << 16:
+        return _pack_16_bits(major << 5 | 25, argument)
+    if argument < 1 << 32:
+        return _pack_32_bits(major << 5 | 26, argument)
+    return _pack_64_bits(major << 5 | 27, argument)
+
+
+_pack_8_bits, _pack_16_bits, _pack_32_bits, _pack_64_bits = (struct.Struct(f">B{code}").pack for code in "BHIQ")
+_TEXT_HEADS: Final = [head(TEXT, size) for size in range(256)]

@@ -51,8 +51,11 @@ def wire_key(schema: Schema, item: Item) -> bytes:
     name, kind = schema[0]
     if len(schema) == 1 and kind != "N":
         return _wire_raw(kind, item[name][kind])
-    rest = b"".join([_wire_raw(kind, item[name][kind]) for name, kind in schema[1:]])
-    return cbor.write(WIRE_SCALAR[kind](item[name][kind])) + rest
+    partition_key = WIRE_SCALAR[kind](item[name][kind])
+    if len(schema) == 1:
+        return partition_key
+    name, kind = schema[1]
+    return partition_key + _wire_raw(kind, item[name][kind])
 
 
 def _read_raw(kind: str, data: bytes) -> str:

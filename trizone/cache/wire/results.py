@@ -16,7 +16,8 @@ from trizone.cache.wire import cbor
 from trizone.cache.wire.cbor import OpenMap
 from trizone.cache.wire.expressions import Paths, PathTree, path_tree, values_at
 from trizone.cache.wire.keys import Schema, wire_key
-from trizone.cache.wire.values import list_id, wire_value
+from trizone.cache.wire.values import append_value, list_id, wire_value
+from trizone.cluster.runtime.steps import Steps
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.values import Item
 
@@ -27,6 +28,10 @@ FINAL = (3,)
 UNAUTHENTICATED = (4, 23, 31, 32)
 """Codes after which a client signs again."""
 
+STEP_BYTES = 4 << 10
+"""This much CBOR of the densest values takes about 2 ms to encode."""
+
+_PAIR = cbor.head(cbor.ARRAY, 2)
 _SERVICE_ERRORS = {
     "ProvisionedThroughputExceededException": 40,
     "ResourceNotFoundException": 41,
@@ -80,11 +85,19 @@ class Encoder:
 
     def __init__(self) -> None:
         self.lists: dict[tuple[str, ...], int] = {}
+        # For a schema and an item's names: the encoded id of those outside the key, and their sorted list.
+        self._layouts: dict[tuple[Schema, tuple[str, ...]], tuple[bytes, list[str]]] = {}
 
     def values(self, schema: Schema, item: Item) -> bytes:
         """Encode the attributes outside the key: the id of their sorted names, followed by their values."""
-        names = sorted(item.keys() - dict(schema).keys())
-        return cbor.write(self._id(names), *[wire_value(item[name]) for name in names])
+        if (layout := self._layouts.get(shape := (schema, tuple(item)))) is None:
+            names = sorted(item.keys() - dict(schema).keys())
+            layout = self._layouts[shape] = cbor.integer(self._id(names)), names
+        encoded_id, names = layout
+        out = bytearray(encoded_id)
+        for name in names:
+            append_value(out, item[name])
+        return bytes(out)
 
     def item(self, schema: Schema, item: Item, paths: Paths) -> Any:
         """Encode an item of TransactGetItems, without its key. Return None if the projection finds nothing in it."""
@@ -102,18 +115,27 @@ class Encoder:
             result[METRICS] = _metrics(response["ItemCollectionMetrics"])
         return result
 
-    def page(self, schema: Schema, response: Mapping[str, Any], paths: Paths, *, of_index: bool) -> OpenMap:
-        """The result of Query or Scan, without the capacity."""
+    def page(self, schema: Schema, response: Mapping[str, Any], paths: Paths, *, of_index: bool) -> Steps[OpenMap]:
+        """Return the result of Query or Scan, without the capacity."""
         result = OpenMap({COUNT: response["Count"], SCANNED_COUNT: response["ScannedCount"]})
         if "Items" in response:
-            tree = path_tree(paths)
-            result[ITEMS] = [
-                _projected(item, tree) if paths else [wire_key(schema, item), self.values(schema, item)]
-                for item in response["Items"]
-            ]
+            result[ITEMS] = yield from self._items(schema, response["Items"], path_tree(paths))
         if last := response.get("LastEvaluatedKey"):
-            result[LAST_KEY] = cbor.write(OpenMap(wire_value({"M": last}))) if of_index else wire_key(schema, last)
+            result[LAST_KEY] = _index_key(last) if of_index else wire_key(schema, last)
         return result
+
+    def _items(self, schema: Schema, items: Sequence[Item], tree: PathTree) -> Steps[cbor.Encoded]:
+        """Encode an array of projections, or without a `tree` of keys and values. A step ends after `STEP_BYTES`."""
+        out, step_end = cbor.Encoded(cbor.head(cbor.ARRAY, len(items))), STEP_BYTES
+        for item in items:
+            if tree:
+                out += cbor.write(_projected(item, tree))
+            else:
+                out += _PAIR + cbor.byte_string(wire_key(schema, item)) + cbor.byte_string(self.values(schema, item))
+            if len(out) >= step_end:
+                step_end = len(out) + STEP_BYTES
+                yield
+        return out
 
     def reasons(self, schemas: Sequence[Schema], error: ApiError) -> list[Any]:
         """The code, message and item of each action of a cancelled transaction, in one flat array."""
@@ -128,6 +150,10 @@ class Encoder:
         if key not in self.lists:
             self.lists[key] = list_id(names)
         return self.lists[key]
+
+
+def _index_key(key: Item) -> bytes:
+    return cbor.write(OpenMap({name: wire_value(value) for name, value in key.items()}))
 
 
 def projected(item: Item, paths: Paths) -> dict[int, Any]:

@@ -17,13 +17,16 @@ from trizone.dynamo.values import NESTING_MAX, AttributeValue, too_deep
 EMPTY_LIST_ID = 1
 LIST_ID_END = 1 << 52
 """All ids are below this, because JavaScript's numbers are exact only below 2^53."""
+_INTEGER_END = 1 << 53
+_DECIMAL_START = cbor.head(cbor.TAG, cbor.DECIMAL) + cbor.head(cbor.ARRAY, 2)
 
 
 def list_id(names: Sequence[str]) -> int:
     """The id of a list of names. Clients keep ids while the cache restarts, so this must never change."""
     if not names:
         return EMPTY_LIST_ID
-    digest = blake2b(cbor.write(names), digest_size=8, key=b"trizone attribute list").digest()
+    encoded = cbor.head(cbor.ARRAY, len(names)) + b"".join(map(cbor.text, names))
+    digest = blake2b(encoded, digest_size=8, key=b"trizone attribute list").digest()
     # Hashed ids start above `EMPTY_LIST_ID`.
     return 2 + int.from_bytes(digest, "big") % (LIST_ID_END - 2)
 
@@ -36,14 +39,15 @@ def read_number(value: object) -> str:
     return normalise(repr(value if type(value) is float else expect(value, int)))
 
 
-def wire_number(text: str) -> int | Tagged:
+def wire_number(text: str) -> bytes:
     """Encode a normalised number. Large integers go as decimals, which JavaScript prints without an exponent."""
     whole, _, fraction = text.partition(".")
-    if not fraction and abs(int(whole)) < 1 << 53:
-        return int(whole)
+    if not fraction and -_INTEGER_END < (number := int(whole)) < _INTEGER_END:
+        return cbor.integer(number)
     # A decimal is [exponent, digits]. Trailing zeros move into the exponent only if there would be too many digits.
     digits = whole.rstrip("0") if len(whole.lstrip("-")) > DIGITS_MAX else whole
-    return Tagged(cbor.DECIMAL, [len(whole) - len(digits) - len(fraction), int(digits + fraction)])
+    exponent = len(whole) - len(digits) - len(fraction)
+    return _DECIMAL_START + cbor.integer(exponent) + cbor.integer(int(digits + fraction))
 
 
 def read_binary(value: object) -> str:
@@ -56,7 +60,11 @@ READ_SCALAR: dict[str, Callable[[Any], str]] = {
     "N": read_number,
     "B": read_binary,
 }
-WIRE_SCALAR: dict[str, Callable[[str], Any]] = {"S": str, "N": wire_number, "B": a2b_base64}
+WIRE_SCALAR: dict[str, Callable[[str], bytes]] = {
+    "S": cbor.text,
+    "N": wire_number,
+    "B": lambda text: cbor.byte_string(a2b_base64(text)),
+}
 _SET_KINDS = {cbor.STRING_SET: "SS", cbor.NUMBER_SET: "NS", cbor.BINARY_SET: "BS"}
 _SET_TAGS = {kind: tag for tag, kind in _SET_KINDS.items()}
 
@@ -79,15 +87,35 @@ def read_value(value: Any, depth: int = 1) -> AttributeValue:
     return {"N": read_number(value)}
 
 
-def wire_value(value: AttributeValue) -> Any:
-    """The CBOR value of a canonical attribute value."""
-    ((kind, content),) = value.items()
-    if kind in WIRE_SCALAR:
-        return WIRE_SCALAR[kind](content)
-    if kind == "L":
-        return [wire_value(member) for member in content]
-    if kind == "M":
-        return {name: wire_value(member) for name, member in content.items()}
-    if kind in _SET_TAGS:
-        return Tagged(_SET_TAGS[kind], [WIRE_SCALAR[kind[0]](member) for member in content])
-    return content if kind == "BOOL" else None
+def wire_value(value: AttributeValue) -> cbor.Encoded:
+    """Encode a canonical attribute value."""
+    out = cbor.Encoded()
+    append_value(out, value)
+    return out
+
+
+def append_value(out: bytearray, value: AttributeValue) -> None:
+    """Encode a canonical attribute value at the end of `out`. This is most of the work of a miss."""
+    if "S" in value:
+        out += cbor.text(value["S"])
+    elif "N" in value:
+        out += wire_number(value["N"])
+    elif "M" in value:
+        out += cbor.head(cbor.MAP, len(value["M"]))
+        for name, member in value["M"].items():
+            out += cbor.text(name)
+            append_value(out, member)
+    elif "L" in value:
+        out += cbor.head(cbor.ARRAY, len(value["L"]))
+        for member in value["L"]:
+            append_value(out, member)
+    elif "BOOL" in value:
+        out.append(cbor.TRUE if value["BOOL"] else cbor.FALSE)
+    elif "NULL" in value:
+        out.append(cbor.NULL)
+    elif "B" in value:
+        out += WIRE_SCALAR["B"](value["B"])
+    else:
+        ((kind, members),) = value.items()
+        out += cbor.head(cbor.TAG, _SET_TAGS[kind]) + cbor.head(cbor.ARRAY, len(members))
+        out += b"".join(map(WIRE_SCALAR[kind[0]], members))

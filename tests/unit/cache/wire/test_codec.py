@@ -16,6 +16,7 @@ from trizone.cache.wire.keys import read_key, wire_key
 from trizone.cache.wire.requests import Decoder
 from trizone.cache.wire.results import ITEMS, Encoder, projected
 from trizone.cache.wire.values import list_id, read_number, read_value, wire_number, wire_value
+from trizone.cluster.runtime.steps import at_once
 from trizone.dynamo.errors import ApiError
 
 few = examples(40)
@@ -90,7 +91,7 @@ def test_a_number_beyond_dynamodb_is_refused(value):
 
 
 def test_digits_that_javascript_cannot_read_as_an_integer_get_a_tag():
-    assert write(wire_number("-900719925474099.2")) == bytes.fromhex("c4 82 20 c3 47 1fffffffffffff")
+    assert wire_number("-900719925474099.2") == bytes.fromhex("c4 82 20 c3 47 1fffffffffffff")
 
 
 def test_ids_of_lists_differ_and_are_exact_in_javascript():
@@ -129,7 +130,8 @@ def test_trees_are_limited_as_their_texts_are():
 
 def test_a_projection_numbers_the_paths_that_have_values():
     item = {"l": {"L": [{"S": "x"}, {"M": {"0": {"NULL": True}}}]}, "m": {"M": {"0": {"S": "y"}}}, "s": {"S": "z"}}
-    assert projected(item, (("s",), ("l", 2), ("l", 1, "0"), ("m", 0), ("l", 0, 0))) == {0: "z", 2: None}
+    found = projected(item, (("s",), ("l", 2), ("l", 1, "0"), ("m", 0), ("l", 0, 0)))
+    assert decoded(write(found)) == [{0: "z", 2: None}]
 
 
 def test_a_page_costs_its_items_plus_its_paths():
@@ -144,5 +146,6 @@ def test_a_page_costs_its_items_plus_its_paths():
 
     paths = tuple((Name(number),) for number in range(100))
     response = {"Count": 100, "ScannedCount": 100, "Items": [{Name(7): {"S": "x"}}] * 100}
-    assert Encoder().page(SORTED, response, paths, of_index=False)[ITEMS] == [{7: "x"}] * 100
+    page = at_once(Encoder().page(SORTED, response, paths, of_index=False))
+    assert decoded(write(page[ITEMS])) == [[{7: "x"}] * 100]
     assert len(lookups) < 1000

@@ -8,6 +8,7 @@ from trizone.cache.wire.cbor import write
 from trizone.cache.wire.keys import read_key, wire_key
 from trizone.cache.wire.requests import Decoder
 from trizone.cache.wire.results import LAST_KEY, Encoder, failure
+from trizone.cluster.runtime.steps import at_once
 from trizone.dynamo.errors import ApiError
 
 SORTED = (("p", "S"), ("c", "N"))
@@ -15,7 +16,7 @@ SORTED = (("p", "S"), ("c", "N"))
 
 def test_the_last_key_of_an_index_is_a_map_of_indefinite_length():
     response = {"Count": 0, "ScannedCount": 1, "LastEvaluatedKey": {"p": {"S": "a"}, "c": {"N": "7"}}}
-    assert Encoder().page(SORTED, response, (), of_index=True)[LAST_KEY].hex() == "bf61706161616307ff"
+    assert at_once(Encoder().page(SORTED, response, (), of_index=True))[LAST_KEY].hex() == "bf61706161616307ff"
 
 
 @pytest.mark.parametrize(
