@@ -7,7 +7,6 @@ delay that every message has.
 
 from collections import deque
 from enum import StrEnum
-from statistics import median_low
 from typing import Final
 
 from trizone.replication.lease import NEVER
@@ -98,5 +97,5 @@ class LinkQuality:
     def _measured_s(self, now: float) -> float | None:
         if not self._samples or now - self._sampled_at > SAMPLE_AGE_MAX_S:
             return None
-        probed_s = median_low(self._samples)
+        probed_s = sorted(self._samples)[(len(self._samples) - 1) // 2]  # `statistics.median_low` is slow to import
         return min(probed_s, self._traffic_s) if now < self._traffic_until else probed_s

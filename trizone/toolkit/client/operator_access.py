@@ -14,9 +14,7 @@ from typing import Any
 import msgspec
 
 from trizone.cluster.catalog.topology import Topology
-from trizone.cluster.identity.checked_transport import CheckedTransport
 from trizone.cluster.net.transport import Transport
-from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.security.access import OPERATOR, ROUTER
 from trizone.cluster.security.own_credentials import Security, security_of
 from trizone.cluster.settings import RouterSettings, Settings, SettingsError
@@ -90,6 +88,9 @@ async def operator_transport(settings: Settings, security: Security | None = Non
     transport: Transport = GrpcTransport(security or operator_security(settings), timer_scale=settings.timer_scale)
     # A fork's catalog may still have addresses of the original's nodes.
     if settings.fork or settings.timer_scale > 1:
+        from trizone.cluster.identity.checked_transport import CheckedTransport
+        from trizone.cluster.runtime.clock import SystemClock
+
         transport = CheckedTransport(transport, OPERATOR, settings, Topology, SystemClock())
     try:
         yield transport
