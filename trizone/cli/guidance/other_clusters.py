@@ -7,7 +7,7 @@ from contextlib import suppress
 
 from trizone.errors import NoClusterError, NoRouterError
 from trizone.toolkit.client.target import Endpoint, parse_endpoint
-from trizone.toolkit.local.discovery import running_clusters
+from trizone.toolkit.local import discovery
 from trizone.toolkit.local.ports import ALL_ADDRESSES, HOST
 
 _VARIABLES = ("AWS_ENDPOINT_URL_DYNAMODB", "AWS_ENDPOINT_URL")
@@ -30,7 +30,7 @@ def other_cluster(tried_port: int | None = None) -> str:
 
     It starts with a space, to be appended to a message. The endpoint in the AWS SDKs' variables is preferred.
     """
-    clusters = [each for each in running_clusters() if each.port != tried_port]
+    clusters = [each for each in discovery.running_clusters() if each.port != tried_port]
     found = _sdk_endpoint()
     if found and found[1].port != tried_port:
         variable, endpoint = found

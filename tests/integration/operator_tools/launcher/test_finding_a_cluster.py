@@ -29,10 +29,7 @@ def empty_folder(tmp_path, monkeypatch):
 def test_a_running_cluster_is_named_and_left_alone(monkeypatch, capsys):
     with running("--single-process", "--port", "0") as up, socket.socket() as closed:
         port = int(up.endpoint().rpartition(":")[2])
-        monkeypatch.setattr(
-            "trizone.cli.guidance.other_clusters.running_clusters",
-            lambda: [it for it in running_clusters() if it.port == port],
-        )
+        monkeypatch.setattr(discovery, "running_clusters", lambda: [it for it in running_clusters() if it.port == port])
         closed.bind(("127.0.0.1", 0))
         wrong = f"--port {closed.getsockname()[1]}"
         for line in ("tables", "stop", "stack list", "table delete abc", f"status {wrong}", f"fault list {wrong}"):
@@ -56,7 +53,7 @@ def test_a_running_cluster_is_named_and_left_alone(monkeypatch, capsys):
 )
 def test_the_sdks_local_endpoint_comes_first(variables, end, monkeypatch, capsys):
     clusters = [RunningCluster(1, "127.0.0.2", "/a b"), RunningCluster(2, "0.0.0.0", "/c")]
-    monkeypatch.setattr("trizone.cli.guidance.other_clusters.running_clusters", lambda: clusters)
+    monkeypatch.setattr(discovery, "running_clusters", lambda: clusters)
     monkeypatch.setattr(socket.socket, "connect", lambda *_: pytest.fail("it connected"))
     for suffix, value in variables.items():
         monkeypatch.setenv(f"AWS_ENDPOINT_URL{suffix}", value)
