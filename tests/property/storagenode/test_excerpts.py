@@ -175,6 +175,18 @@ def test_random_updates_and_conditions(seed, decoded_bytes_max, monkeypatch):
     assert len(seen) >= 5
 
 
+@pytest.mark.parametrize("test", ["attribute_exists(v[0])", "size(v[0]) > :n", "attribute_not_exists(v[0].absent)"])
+@pytest.mark.parametrize("kind", ["M", "L"])
+def test_contains_takes_no_stand_in_for_a_small_value(kind, test):
+    members = {f"name{number}": {"N": "1"} for number in range(200)}
+    element = {"M": members} if kind == "M" else {"L": [{"M": members}]}
+    for sought in ({"M": {}}, {"L": []}, {"L": [{"M": {}}]}, element):
+        values = {":x": sought} | ({":n": {"N": "0"}} if ":n" in test else {})
+        compiled = compile_expressions(condition=f"{test} AND contains(v, :x)", values=values)
+        found = outcome({"v": {"L": [element]}}, (), compiled.condition, compiled.values)
+        assert (found != condition_failed(None).message) is (sought is element)
+
+
 def test_names_and_strings_keep_their_canonical_spelling_and_order():
     codes = [*range(0x2100), *range(0xFF00, 0x10100), sys.maxunicode]
     item = {chr(code): {"S": chr(code)} for code in reversed(codes)}

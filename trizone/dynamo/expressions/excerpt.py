@@ -187,6 +187,10 @@ class _Undecoded(Mapping[str, Any]):
     def __len__(self) -> int:
         return 1
 
+    # It equals no other value, or `contains` would find an empty map in its place.
+    __eq__ = object.__eq__
+    __hash__ = object.__hash__
+
 
 def dump_excerpt(excerpt: Mapping[str, Any]) -> bytes:
     """Return the canonical JSON of the attributes that the excerpt stands for, as `values.dump` would write it."""
