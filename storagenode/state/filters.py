@@ -6,6 +6,7 @@ and a value 400 KB, so the work comes in `Steps`. It is counted in bytes of JSON
 """
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from itertools import compress
 from typing import Any, Final, NamedTuple
 
@@ -23,6 +24,12 @@ STEP_BYTES = 128 << 10
 """The work after which a step ends. Opening this much of the densest JSON takes about a millisecond."""
 VALUE_BYTES: Final = 24
 """The work of passing one value to a predicate, however short it is."""
+MEMBER_BYTES: Final = 2
+"""The work of comparing with one member of a request's list or set."""
+SEARCH_SPEEDUP: Final = 64
+"""Comparing or searching an opened value is so many times as fast as opening it."""
+BINARY_SPEEDUP: Final = 4
+"""The same for a binary, which a predicate decodes each time."""
 
 
 class _Column(NamedTuple):
@@ -66,6 +73,7 @@ class _Evaluation:
         self._count = count
         self._values = values
         self._columns: dict[tree.Operand, _Column] = {}
+        self._texts: dict[int, Raw] = {}  # of the request's values, by slot
         self._spent = 0
 
     def matching(self, node: tree.Condition, rows: list[int]) -> Steps[list[int]]:
@@ -84,7 +92,8 @@ class _Evaluation:
                 return _without(rows, (yield from self.matching(condition, rows)))
         test, operands = predicate_of(node)
         if type(node) is tree.Contains:
-            test = _opened_contains
+            sought = self._text(node.member.slot) if type(node.member) is tree.Value else None
+            test = partial(_opened_contains, sought)
         return list(compress(rows, (yield from self._apply(test, operands, rows))))
 
     def spend(self, work: int) -> Steps[None]:
@@ -114,14 +123,20 @@ class _Evaluation:
     def _column(self, operand: tree.Operand) -> Steps[_Column]:
         match operand:
             case tree.Value(slot):
-                text = dump(self._values[slot])
+                text = self._text(slot)
                 yield from self.spend(len(text))
-                return _Column([open_value(text)] * self._count, len(text))
+                return _Column([open_value(text)] * self._count, _work_of(self._values[slot], len(text)))
             case tree.Size(argument):
                 return _Column((yield from self._apply(size_of, (argument,), range(self._count))), 0)
             case tree.Path(steps):
                 return (yield from self._opened(steps))
         raise AssertionError(operand)
+
+    def _text(self, slot: int) -> Raw:
+        """Return the JSON of a request's value."""
+        if slot not in self._texts:
+            self._texts[slot] = Raw(dump(self._values[slot]))
+        return self._texts[slot]
 
     def _opened(self, steps: tuple[str | int, ...]) -> Steps[_Column]:
         """Open the values at a path, and first each container on the way to them."""
@@ -131,11 +146,25 @@ class _Evaluation:
         return _Column(values, json_bytes // self._count)
 
 
-def _opened_contains(container: AttributeValue | None, member: AttributeValue | None) -> bool:
-    """Do what `contains` does for opened values. The elements of a list are encoded, so the member must be too."""
+def _work_of(value: AttributeValue, json_bytes: int) -> int:
+    """Return the work of using a request's value for one row.
+
+    It must not be far too high. A busy node pauses between steps, so a step for each row would delay a page by seconds.
+    """
+    ((kind, content),) = value.items()
+    if kind == "B":
+        return json_bytes // BINARY_SPEEDUP
+    return json_bytes // SEARCH_SPEEDUP + (MEMBER_BYTES * len(content) if type(content) is list else 0)
+
+
+def _opened_contains(sought: Raw | None, container: AttributeValue | None, member: AttributeValue | None) -> bool:
+    """Do what `contains` does for opened values. The elements of a list are encoded, so the member must be too.
+
+    `sought` is the member's JSON if that is the same for all rows.
+    """
     if container is None or member is None:
         return False
-    return Raw(dump_encoded(member)) in container["L"] if "L" in container else contains(container, member)
+    return (sought or Raw(dump_encoded(member))) in container["L"] if "L" in container else contains(container, member)
 
 
 def _without(rows: list[int], others: list[int]) -> list[int]:

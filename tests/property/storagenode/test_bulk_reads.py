@@ -213,6 +213,28 @@ def test_an_item_of_very_many_values_is_read_and_projected_in_separate_steps():
     assert (page.rows, calls) == (b'{"v":{"L":[{"S":""}]}}', 2)
 
 
+IDS = [f"{number:036}" for number in range(1_000)]
+
+
+@pytest.mark.parametrize(
+    ("condition", "value"),
+    [
+        (tree.Contains(tree.Value(0), tree.Path(("id",))), {"SS": IDS}),
+        (tree.Contains(tree.Value(0), tree.Path(("id",))), {"L": [{"S": each} for each in IDS]}),
+        (tree.Contains(tree.Path(("ids",)), tree.Value(0)), {"M": {each: {"N": "1"} for each in IDS}}),
+        (tree.Compare("<>", tree.Path(("id",)), tree.Value(0)), {"S": "x" * 200_000}),
+    ],
+    ids=["in a set", "in a list", "a map in a list", "unequal"],
+)
+def test_a_large_value_in_a_filter_takes_few_steps_and_is_encoded_once(condition, value, monkeypatch):
+    """A busy node pauses between the steps of a read."""
+    bodies = [dump({"id": {"S": each}, "ids": {"L": [{"S": each}]}}) for each in IDS[: query.SLICE_ROWS]]
+    encoded = []
+    monkeypatch.setattr(filters, "dump_encoded", lambda each: encoded.append(each) or stored_values.dump_encoded(each))
+    assert len(list(ItemFilter(condition, [value]).passing(bodies, 0))) <= 5
+    assert all("S" in each for each in encoded)
+
+
 def test_a_large_transaction_is_projected_in_steps_from_the_rows_of_one_moment():
     leader = filled(item("a", sk, v={"S": "x" * 400_000}, n={"N": "1"}) for sk in range(5))
     gets = [storage_pb2.Get(key=key("a", sk), projection=tree.encode((tree.Path(("n",)),))) for sk in range(6)]
