@@ -271,8 +271,8 @@ WORKLOADS: Final = {
     "filtered-scan": Workload(partial(Requests.scan, **pages.FILTER), 2, waves=2, setup=PAGES),
     "projected-scan": Workload(partial(Requests.scan, **pages.PROJECTION), 2, waves=2, setup=PAGES),
     "get-records": Workload(Requests.get_records, 2, waves=2, setup=PAGES),
-    "partiql-select": Workload(Requests.statement_get, waves=2, pause_s=0.01, setup=STATEMENTS),
-    "partiql-insert": Workload(Requests.statement_insert, 8, waves=2, setup=STATEMENTS),
-    "partiql-batch": Workload(Requests.statement_batch, 4, waves=2, pause_s=0.05, setup=STATEMENTS),
+    "partiql-select": Workload(Requests.statement_get, waves=5, pause_s=0.01, setup=STATEMENTS),
+    "partiql-insert": Workload(Requests.statement_insert, 16, waves=4, setup=STATEMENTS),
+    "partiql-batch": Workload(Requests.statement_batch, 4, waves=4, pause_s=0.05, setup=STATEMENTS),
 }
 """They run in this order on a cluster for each setup. Add new ones at the end, where they change no other counts."""
