@@ -46,7 +46,7 @@ def wait_until(is_done: Callable[[], object], awaited: str) -> None:
         time.sleep(POLL_S)
 
 
-class Cluster:
+class RunningCluster:
     """A running cluster of the version in the folder `source`."""
 
     def __init__(self, source: Path, endpoint: str, pids: list[int], data: Path) -> None:
@@ -132,7 +132,7 @@ def with_global_indexes(*attributes: str) -> dict[str, Any]:
 
 
 @contextmanager
-def running(setup: Setup, source: Path) -> Iterator[Cluster]:
+def running(setup: Setup, source: Path) -> Iterator[RunningCluster]:
     """Start a cluster, and stop it at the end."""
     with TemporaryDirectory(prefix="trizone-width-keys-") as keys:
         start = {
@@ -142,4 +142,4 @@ def running(setup: Setup, source: Path) -> Iterator[Cluster]:
             Setup.REGIONS: partial(started_cluster, ["--regions", ",".join(REGIONS)]),
         }.get(setup, partial(started_cluster, []))
         with start(source) as (endpoint, pids, data):
-            yield Cluster(source, endpoint, pids, data)
+            yield RunningCluster(source, endpoint, pids, data)

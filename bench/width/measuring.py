@@ -13,7 +13,7 @@ from typing import NamedTuple
 from bench.harness.server import run_files
 from bench.harness.turns import recorded
 from bench.width.cases import PLAIN
-from bench.width.clusters import CaseError, Cluster, Setup, running
+from bench.width.clusters import CaseError, RunningCluster, Setup, running
 from bench.width.trial import Case, Pace
 
 ONE_AT_A_TIME = Pace(seconds=60.0, connections=1, requests_max=3, warm_up=0)
@@ -77,10 +77,12 @@ class Run:
                 print(f"{case.name} failed: {error}", file=sys.stderr, flush=True)
                 self.failed.append(case.name)
 
-    def _costs_of(self, clusters: dict[str, Cluster], default: Cluster, pace: Pace, rounds: int, case: Case) -> Costs:
+    def _costs_of(
+        self, clusters: dict[str, RunningCluster], default: RunningCluster, pace: Pace, rounds: int, case: Case
+    ) -> Costs:
         """Measure the plain request right beside the case, because a machine's speed changes within minutes."""
 
-        def cost(measured: Case, cluster: Cluster, size: int) -> float:
+        def cost(measured: Case, cluster: RunningCluster, size: int) -> float:
             sample = measured.sample(cluster, size, self.seed, pace)
             return sample.cpu_s / sample.units
 
@@ -92,7 +94,7 @@ class Run:
             costs.plain.append(cost(PLAIN[case.plain], default, 0))
         return costs
 
-    def _holds_of(self, cluster: Cluster, folder: Path, case: Case) -> Holds:
+    def _holds_of(self, cluster: RunningCluster, folder: Path, case: Case) -> Holds:
         sample = case.sample(cluster, case.sizes(self.seed)[-1], self.seed, ONE_AT_A_TIME)
         roles = {process["name"]: process["role"] for run in run_files(cluster.data) for process in run["processes"]}
         found = recorded(folder, sample.began, sample.ended)

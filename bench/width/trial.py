@@ -21,7 +21,7 @@ from bench.harness import load
 from bench.harness.access import access_to
 from bench.harness.requests import http_request
 from bench.harness.server import cpu_seconds, settle
-from bench.width.clusters import REGIONS, CaseError, Cluster, Setup
+from bench.width.clusters import REGIONS, CaseError, RunningCluster, Setup
 from bench.width.shapes import Shapes
 
 GROWTH = 10
@@ -72,7 +72,7 @@ class Case(NamedTuple):
         small = round(self.size * random.Random(f"{seed} {self.name}").uniform(SMALLEST_SHARE, 1))
         return small, GROWTH * small
 
-    def sample(self, cluster: Cluster, size: int, seed: int, pace: Pace) -> Sample:
+    def sample(self, cluster: RunningCluster, size: int, seed: int, pace: Pace) -> Sample:
         """Run it once. Raises CaseError and OSError."""
         with TemporaryDirectory(prefix="trizone-width-") as folder:
             trial = Trial(cluster, size, seed, Shapes(f"{seed} {self.name} {size}"), pace, Path(folder))
@@ -85,7 +85,7 @@ class Case(NamedTuple):
 class Trial:
     """What a case works with. `folder` is for its files, and is the current folder of its commands."""
 
-    cluster: Cluster
+    cluster: RunningCluster
     size: int
     seed: int
     shapes: Shapes

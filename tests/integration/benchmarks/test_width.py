@@ -7,7 +7,7 @@ import pytest
 
 from bench.width import report
 from bench.width.cases import CASES, PLAIN
-from bench.width.clusters import CaseError, Cluster, Setup
+from bench.width.clusters import CaseError, RunningCluster, Setup
 from bench.width.measuring import ROLES, Costs, Holds
 from bench.width.shapes import Shapes
 from bench.width.trial import Case, Pace
@@ -55,7 +55,7 @@ def test_only_a_turn_of_over_20_ms_is_blamed_on_its_functions(seconds, end):
 def test_a_load_whose_requests_are_refused_fails_with_the_answer(trizone, tmp_path):
     case = Case("missing", lambda trial: trial.send("DescribeTable", lambda _: {"TableName": "missing"}))
     with pytest.raises(CaseError, match="ResourceNotFoundException"):
-        case.sample(Cluster(ROOT, trizone, [], tmp_path), 0, 1, BRIEF)
+        case.sample(RunningCluster(ROOT, trizone, [], tmp_path), 0, 1, BRIEF)
 
 
 @pytest.mark.slow
