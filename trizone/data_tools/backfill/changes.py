@@ -186,9 +186,11 @@ def _request(key: Item, old: Item, new: Item, names: list[str], guarded: list[st
     condition = " AND ".join(terms)
     operators = 2 * len(terms) - 1  # one in each term, and the ANDs between them
     if operators > OPERATORS_MAX or len(condition) > EXPRESSION_SIZE_MAX:
+        advice = "read fewer, for example with item | {…} in place of {**item, …}"
+        if 2 * len(names) > len(guarded):
+            advice = "divide the change among several backfills"
         raise UnconvertibleError(
-            f"One condition cannot guard the {len(guarded)} attributes that were read or written; "
-            "read fewer, for example with item | {…} in place of {**item, …}"
+            f"One condition cannot guard the {len(guarded)} attributes that were read or written; {advice}"
         )
     sections = []
     if sets:

@@ -137,7 +137,7 @@ def test_only_changes_are_written_and_reads_are_guarded(plan):
         ({1: 1}, "not a string"),
         ({"": 1}, "Empty attribute name"),
         ({"g": 1}, "Index"),
-        ({f"x{each}": 1 for each in range(140)}, "cannot guard the 140"),
+        ({f"x{each}": 1 for each in range(140)}, "cannot guard the 140 .* several backfills"),
     ],
 )
 def test_a_change_that_cannot_be_stored_or_guarded_fails_the_item(plan, added, text):
