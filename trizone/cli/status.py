@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from trizone.cluster.runtime.text_files import closest, suggestion
 from trizone.errors import CommandError
-from trizone.toolkit.client import status_reader
+from trizone.toolkit.client.status_choice import status_reader
 from trizone.toolkit.client.target import add_target, locate, parse_endpoint
 from trizone.toolkit.terminal.arguments import Parser, duration
 

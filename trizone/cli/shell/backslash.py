@@ -14,7 +14,7 @@ from trizone.dynamo.definition.spec import TableSpec
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.values import Item
 from trizone.errors import CommandError
-from trizone.toolkit.client import status_reader
+from trizone.toolkit.client.status_choice import status_reader
 
 _STATEMENTS: Final = """
 Statements are PartiQL, and end with a semicolon. Strings have single quotes:

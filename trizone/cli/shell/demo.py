@@ -21,7 +21,7 @@ from trizone.dynamo.errors import ApiError
 from trizone.dynamo.table import Index, KeySchema
 from trizone.dynamo.values import Item
 from trizone.errors import CommandError
-from trizone.toolkit.client import status_reader
+from trizone.toolkit.client.status_choice import status_reader
 
 CUSTOMERS: Final = 20
 ORDERS_EACH: Final = 3

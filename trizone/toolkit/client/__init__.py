@@ -18,8 +18,6 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from trizone.toolkit.client.cluster_client import ClusterClient
     from trizone.toolkit.client.cluster_routers import ClusterRouters
-    from trizone.toolkit.client.located_cluster import LocatedCluster
-    from trizone.toolkit.client.status_reading import StatusReader
     from trizone.toolkit.client.target import Target
 
 
@@ -42,17 +40,3 @@ def routers_of(target: Target, variables: Mapping[str, str] | None = None) -> Cl
     from trizone.toolkit.client.cluster_routers import ClusterRouters
 
     return ClusterRouters(target, variables or {})
-
-
-def status_reader(cluster: LocatedCluster) -> StatusReader:
-    """Return the part of `connect`'s client that reads the status. It needs either gRPC or HTTP."""
-    from trizone.toolkit.client.target import Endpoint
-
-    if isinstance(cluster.target, Endpoint):
-        from trizone.toolkit.client.relayed_status import RelayedStatusReader
-        from trizone.toolkit.client.router_client import RouterClient
-
-        return RelayedStatusReader(RouterClient(cluster.target, cluster.variables))
-    from trizone.toolkit.client.direct_status import DirectStatusReader
-
-    return DirectStatusReader(cluster)

@@ -10,10 +10,10 @@ from trizone.cluster.net.advertise import reachable
 from trizone.cluster.settings import RouterSettings, Settings
 from trizone.dynamo.errors import ApiError
 from trizone.errors import UnreachableError
-from trizone.toolkit.client import status_reader
 from trizone.toolkit.client.dynamo_client import UNSIGNED
 from trizone.toolkit.client.located_cluster import LocatedCluster, file_keys, url_prefix
 from trizone.toolkit.client.router_client import RouterClient, client_error
+from trizone.toolkit.client.status_choice import status_reader
 from trizone.toolkit.client.target import Endpoint, SettingsFiles, parse_endpoint
 
 

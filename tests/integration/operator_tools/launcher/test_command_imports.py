@@ -39,7 +39,7 @@ STORIES = {
     ],
     "copies": [
         ("table import", "orders.csv --name more --key id"),
-        ("table copy", "more --from {endpoint} {test_server}"),
+        ("table copy", "more --from {endpoint} {single_process}"),
         ("table delete", "more --delete-items"),
     ],
     "backfills": [
@@ -113,26 +113,26 @@ def endpoint(folder):
 
 
 @pytest.fixture(scope="module")
-def test_server():
+def single_process():
     """The option that names a test server, which commands reach only through its endpoint."""
     with running("--single-process", "--port", "0") as up:
         yield f"--endpoint {up.endpoint()}"
 
 
 @pytest.mark.parametrize("story", STORIES)
-def test_a_command_that_only_sends_http_imports_neither_grpc_nor_protobuf(folder, endpoint, test_server, story):
+def test_a_command_that_only_sends_http_imports_neither_grpc_nor_protobuf(folder, endpoint, single_process, story):
     for command, arguments in STORIES[story]:
-        check_only_http(folder, command, arguments.format(endpoint=endpoint, test_server=test_server))
+        check_only_http(folder, command, arguments.format(endpoint=endpoint, single_process=single_process))
 
 
-def test_neither_do_the_commands_for_a_test_server(folder, test_server):
+def test_neither_do_the_commands_for_a_test_server(folder, single_process):
     for command, arguments in FOR_TEST_SERVERS:
-        check_only_http(folder, command, f"{arguments} {test_server}")
+        check_only_http(folder, command, f"{arguments} {single_process}")
 
 
 @pytest.mark.parametrize("command", ["table list", "throttling"])
-def test_a_command_that_a_router_relays_imports_no_grpc(folder, test_server, command):
-    assert imports_of(folder, command, test_server) & {*PROCESSES} == {"google.protobuf"}
+def test_a_command_that_a_router_relays_imports_no_grpc(folder, single_process, command):
+    assert imports_of(folder, command, single_process) & {*PROCESSES} == {"google.protobuf"}
 
 
 @pytest.mark.usefixtures("endpoint")
