@@ -2,13 +2,13 @@
 
 from typing import Any
 
+from trizone.api.large_values import sized_item_in_steps
 from trizone.api.members import RequestMember, equalities
 from trizone.api.partiql.parse import parse, parse_ahead
 from trizone.api.partiql.statements import Exists, Insert, is_read, source_of
 from trizone.api.table_names import table_name
 from trizone.cluster.runtime.steps import Steps
 from trizone.dynamo.errors import ApiError
-from trizone.router.items.large_values import sized_item_in_steps
 
 
 def prepare_statements(statements: list[dict[str, Any]]) -> Steps[None]:

@@ -11,6 +11,7 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
 from typing import Any, NamedTuple
 
+from trizone.api.large_values import sized_item_in_steps
 from trizone.cache.clock import CacheClock
 from trizone.cache.locks import Locks
 from trizone.cache.reads import Parts
@@ -23,6 +24,7 @@ from trizone.cache.wire.cbor import expect, text_of
 from trizone.cache.wire.keys import read_key, wire_key
 from trizone.cache.wire.requests import Action, Decoder
 from trizone.cache.wire.results import FINAL, DaxError, Encoder, success
+from trizone.cluster.runtime.steps import Steps
 from trizone.cluster.runtime.tasks import start, stop
 from trizone.dynamo.errors import ApiError, unavailable
 from trizone.dynamo.values import Item, canonical_item
@@ -44,6 +46,7 @@ class Writes:
 
     def __init__(self, parts: Parts, clock: CacheClock, refresh_delay_s: float) -> None:
         self._parts, self._clock, self._refresh_delay_s = parts, clock, refresh_delay_s
+        self._run = parts.steps.run_eagerly
         self._locks: Locks[Key] = Locks()
         self._refreshes: set[asyncio.Task[Any]] = set()
 
@@ -60,16 +63,19 @@ class Writes:
         async with self._writing([target], session) as entries:
             response = await self._parts.backend.call(call.operation, request)
             with suppress(ApiError):  # the write stands, and its item is evicted
-                item = await self._updated(target, request, response) if kind == "Update" else _put(request)
+                item = await (
+                    self._updated(target, request, response) if kind == "Update" else self._run(_put(request))
+                )
                 entries[target.row] = await self._parts.entry(target.table, item)
         encoder = Encoder()
-        return await self._reply(encoder, encoder.written(target.table.schema, response, returns))
+        return await self._reply(encoder, await self._run(encoder.written(target.table.schema, response, returns)))
 
     async def batch(self, session: DaxSession, call: DaxCall) -> bytes:
         """Run a BatchWriteItem. Processed items are cached, and unprocessed ones are evicted."""
         actions = requests.batch_writes(call.arguments[0])
         writes, tables = await self._decoded(session, actions), dict[str, KnownTable]()
-        request: dict[str, Any] = Decoder().options(call.arguments[1])[0] | {"RequestItems": {}}
+        options, _ = await self._run(Decoder().options(call.arguments[1]))
+        request: dict[str, Any] = options | {"RequestItems": {}}
         for action, (target, write) in zip(actions, writes, strict=True):
             tables[write.pop("TableName")] = target.table
             request["RequestItems"].setdefault(action.table, []).append({f"{action.kind}Request": write})
@@ -77,15 +83,16 @@ class Writes:
         async with self._writing([target for target, _ in writes], session, is_atomic=False) as entries:
             response = await self._parts.backend.call(call.operation, request)
             left = {
-                tables[name].key_of(canonical_item(write.get("Item") or write["Key"]))
+                tables[name].key_of(await self._run(_put(write)) or canonical_item(write["Key"]))
                 for name, wrapped in response.get("UnprocessedItems", {}).items()
                 for (write,) in map(dict.values, wrapped)
             }
             for action, (target, write) in zip(actions, writes, strict=True):
-                item = _put(write)
+                item = await self._run(_put(write))
                 if target.row in left:
                     # The values include the key, because AWS's clients drop the key of an unprocessed put.
-                    key, values = wire_key(target.table.schema, target.key), encoder.values((), item) if item else None
+                    key = wire_key(target.table.schema, target.key)
+                    values = await self._run(encoder.values((), item)) if item else None
                     unprocessed.setdefault(action.table, []).extend([key, values])
                 else:
                     with suppress(ApiError):
@@ -99,7 +106,8 @@ class Writes:
         actions, store = requests.transaction_writes(call.arguments), self._parts.store
         writes = await self._decoded(session, actions)
         members = [{action.kind: write} for action, (_, write) in zip(actions, writes, strict=True)]
-        request = Decoder().options(call.arguments[-1])[0] | {"TransactItems": members}
+        options, _ = await self._run(Decoder().options(call.arguments[-1]))
+        request = options | {"TransactItems": members}
         changed = [each for action, (each, _) in zip(actions, writes, strict=True) if action.kind != "ConditionCheck"]
         generation = store.generation
         async with self._writing(changed, session) as entries:
@@ -125,10 +133,11 @@ class Writes:
         for action in actions:
             table = await self._parts.tables.get(action.table, session.told)
             key = read_key(table.schema, action.key)
-            request = decoder.options(action.options)[0] | {"TableName": action.table}
+            request, _ = await self._run(decoder.options(action.options))
+            request["TableName"] = action.table
             if action.kind == "Put":
-                list_id, values = decoder.values(action.values)
-                request["Item"] = requests.read_item(key, await self._parts.lists.names(list_id), values)
+                list_id, values = await self._run(decoder.values(action.values))
+                request["Item"] = await self._run(decoder.item(key, await self._parts.lists.names(list_id), values))
             else:
                 request["Key"] = key
             if action.returns_old:
@@ -195,6 +204,9 @@ class Writes:
         return success(*values)
 
 
-def _put(write: dict[str, Any]) -> Item | None:
-    """What a put or a delete leaves in the table."""
-    return canonical_item(write["Item"]) if "Item" in write else None
+def _put(write: dict[str, Any]) -> Steps[Item | None]:
+    """Return what a put or a delete leaves in the table."""
+    if "Item" not in write:
+        return None
+    item, _ = yield from sized_item_in_steps(write["Item"])
+    return item

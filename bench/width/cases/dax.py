@@ -17,6 +17,7 @@ from trizone.cache.wire import cbor
 from trizone.cache.wire.calls import MAGIC, METHODS, SERVICE
 from trizone.cache.wire.keys import wire_key
 from trizone.cache.wire.results import Encoder
+from trizone.cluster.runtime.steps import at_once
 
 _SCHEMA = (("pk", "S"), ("sk", "S"))
 _METHOD_IDS = {name: method for method, (name, _) in METHODS.items()}
@@ -89,7 +90,7 @@ def _put(trial: Trial) -> None:
 
     def call_of(serial: int) -> bytes:
         item: Item = key(serial % KEYS) | content | {"revision": number(serial)}
-        return _call("PutItem", table, wire_key(_SCHEMA, item), Encoder().values(_SCHEMA, item), None)
+        return _call("PutItem", table, wire_key(_SCHEMA, item), at_once(Encoder().values(_SCHEMA, item)), None)
 
     _send(trial, call_of, _call("DefineAttributeListId", sorted([*content, "revision"])))
 

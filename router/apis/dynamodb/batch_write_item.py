@@ -12,6 +12,7 @@ from typing import Any
 import msgspec
 import orjson
 
+from trizone.api.large_values import sized_item_in_steps
 from trizone.api.members import batch_items
 from trizone.cluster.catalog.topology import Topology
 from trizone.cluster.cost import Cost, write_cost
@@ -34,7 +35,6 @@ from trizone.router.core.context import RequestContext
 from trizone.router.core.plan import Call, Plan, Work
 from trizone.router.core.replies import retryable
 from trizone.router.core.request_weight import FIRST_TABLE, MEMBER_WEIGHT, Weight
-from trizone.router.items.large_values import sized_item_in_steps
 from trizone.router.items.tables import with_tables
 from trizone.router.transactions.requests import partition_id
 

@@ -6,6 +6,7 @@ that owns the item's key. That partition's leader evaluates the condition, if th
 
 from typing import Any
 
+from trizone.api.large_values import sized_item_in_steps
 from trizone.api.members import one_item
 from trizone.cluster.requests.writes import PlainPut
 from trizone.cluster.runtime.steps import Steps
@@ -27,7 +28,6 @@ from trizone.router.core.context import RequestContext
 from trizone.router.core.plan import Call, Plan, Single
 from trizone.router.core.replies import write_body
 from trizone.router.core.request_weight import FEW_CALLS
-from trizone.router.items.large_values import sized_item_in_steps
 from trizone.router.items.tables import with_table
 
 

@@ -11,6 +11,7 @@ from typing import Any
 import msgspec
 import orjson
 
+from trizone.api.large_values import sized_item_in_steps, with_canonical_values
 from trizone.api.members import transaction_items
 from trizone.cluster.runtime.json_steps import encoded_each
 from trizone.cluster.runtime.steps import Steps
@@ -31,7 +32,6 @@ from trizone.router.core.consumed import body_of, is_brief
 from trizone.router.core.context import RequestContext
 from trizone.router.core.plan import Plan, Work
 from trizone.router.core.request_weight import Weight
-from trizone.router.items.large_values import sized_item_in_steps, with_canonical_values
 from trizone.router.items.tables import with_tables
 from trizone.router.items.transaction_checks import (
     Invalid,

@@ -5,6 +5,8 @@ from urllib.parse import urlsplit
 
 from trizone.cache.wire import cbor
 from trizone.cache.wire.calls import MAGIC, METHODS
+from trizone.cache.wire.pace import Pace
+from trizone.cluster.runtime.steps import at_once
 
 NUMBERS = {name: number for number, (name, _) in METHODS.items()}
 STRONG = {2: True}
@@ -108,7 +110,7 @@ class Client:
     async def _item(self, encoded):
         if encoded is None:
             return None
-        list_id, *values = cbor.read_all(new_reader(), encoded)
+        list_id, *values = at_once(cbor.read_all(new_reader(), encoded, Pace()))
         return dict(zip(await self.call("DefineAttributeList", list_id), values, strict=True))
 
     async def _items(self, pairs):

@@ -333,7 +333,7 @@ async def test_a_slow_description_serves_those_who_waited_for_it(world):
 # --- mutants ---
 
 
-EARLY = "self._parts.store.put(target.row, await self._parts.entry(target.table, _put(request)), 0); response ="
+EARLY = "self._parts.store.put(target.row, await self._parts.entry(target.table, request['Item']), 0); response ="
 INVALIDATE = "[self._parts.store.put(k, None, 0) for k in list(self._parts.store._entries) if k[1][:1] == b'q']"
 MUTANTS = Mutants()
 MUTANTS.add(

@@ -6,13 +6,13 @@ from copy import deepcopy
 
 import pytest
 
+from trizone.api import large_values
+from trizone.api.large_values import sized_item_in_steps, with_canonical_values
 from trizone.cluster.runtime.steps import at_once
 from trizone.dynamo import item_scan, number
 from trizone.dynamo.errors import ApiError
 from trizone.dynamo.item import item_size
 from trizone.dynamo.values import canonical_item, dump
-from trizone.router.items import large_values
-from trizone.router.items.large_values import sized_item_in_steps, with_canonical_values
 
 FAULTS = [
     *({"N": "x"}, {"N": 1}, {"B": "A"}, {"NULL": False}, {}, None, [], {"S": "a", "N": "1"}),

@@ -10,9 +10,11 @@ from trizone.cache.connection import DaxConnection
 from trizone.cache.ports import Announced
 from trizone.cache.wire.calls import MAGIC, METHODS
 from trizone.cache.wire.cbor import CborReader, Tagged, read_all, write
+from trizone.cache.wire.pace import Pace
 from trizone.cache.wire.values import list_id
 from trizone.cluster.runtime.clock import SystemClock
 from trizone.cluster.runtime.step_runner import StepRunner
+from trizone.cluster.runtime.steps import at_once
 from trizone.dynamo.errors import ApiError
 
 GREETING = write(MAGIC, 0, None, {"UserAgent": "test"}, 0)
@@ -25,7 +27,7 @@ def call(operation, *arguments):
 
 
 def decoded(data):
-    return read_all(CborReader(size_max=1 << 40, count_max=1 << 40, depth_max=400), data)
+    return at_once(read_all(CborReader(size_max=1 << 40, count_max=1 << 40, depth_max=400), data, Pace()))
 
 
 _SETS = [Tagged(3321, ["x"]), Tagged(3322, [-1.25, 10**30, Tagged(4, [-2, 314])]), Tagged(3323, [b"x"])]

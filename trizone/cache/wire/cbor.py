@@ -9,6 +9,9 @@ import struct
 from dataclasses import dataclass
 from typing import Any, Final
 
+from trizone.cache.wire.pace import STEP_VALUES, Pace
+from trizone.cluster.runtime.steps import Steps
+
 UNSIGNED, NEGATIVE, BYTES, TEXT, ARRAY, MAP, TAG, SIMPLE = range(8)
 # Tags: the standard ones, and then DAX's own.
 BIG_UNSIGNED, BIG_NEGATIVE, DECIMAL = 2, 3, 4
@@ -199,14 +202,18 @@ def _container(major: int, argument: int, members: list[Any]) -> Any:
     return magnitude if argument == BIG_UNSIGNED else ~magnitude
 
 
-def read_all(reader: CborReader, data: bytes) -> list[Any]:
-    """The values of a byte string, which must end with the last of them."""
-    reader.feed(data)
-    values = []
-    while reader.unread:
-        if (value := reader.take()) is MORE:
-            raise WireError("a value is cut off")
-        values.append(value)
+def read_all(reader: CborReader, data: bytes, pace: Pace) -> Steps[list[Any]]:
+    """Return the values of a byte string, which must end with the last of them."""
+    values, value = [], None
+    for start in range(0, len(data), STEP_VALUES):  # a value may be a single byte
+        reader.feed(data[start : start + STEP_VALUES])
+        count_before = reader.count
+        while reader.unread and (value := reader.take()) is not MORE:
+            values.append(value)
+        if pace.is_due(1 + reader.count - count_before):
+            yield
+    if value is MORE:
+        raise WireError("a value is cut off")
     return values
 
 

@@ -10,12 +10,14 @@ from typing import Any
 
 from trizone.cache.wire import cbor
 from trizone.cache.wire.cbor import Tagged, WireError, expect, sized
-from trizone.cache.wire.values import read_value
+from trizone.cache.wire.pace import Pace
+from trizone.cache.wire.values import read_members
+from trizone.cluster.runtime import steps as stepping
 from trizone.dynamo.errors import validation
 from trizone.dynamo.expressions import parser
 from trizone.dynamo.expressions.compile import EXPRESSION_SIZE_MAX
 from trizone.dynamo.expressions.paths import Steps, check_apart, check_depth
-from trizone.dynamo.values import AttributeValue, Item
+from trizone.dynamo.values import AttributeValue
 
 type Paths = tuple[Steps, ...]
 """A projection. It is empty for the whole item."""
@@ -43,15 +45,16 @@ class Printer:
 
     def __init__(self) -> None:
         self._names: dict[str, str] = {}
-        self._values: Item = {}
+        self._values: dict[str, Any] = {}  # as CBOR has them
         # The values of the current expression, and in `_placed` the placeholders of those printed so far.
         self._variables: list[Any] = []
         self._placed: dict[int, str] = {}
 
-    def placeholders(self) -> dict[str, Any]:
+    def placeholders(self, pace: Pace) -> stepping.Steps[dict[str, Any]]:
         """The request's members that define the placeholders."""
         names = {placeholder: name for name, placeholder in self._names.items()}
-        members = {"ExpressionAttributeNames": names, "ExpressionAttributeValues": self._values}
+        values = yield from read_members(self._values, pace)
+        members = {"ExpressionAttributeNames": names, "ExpressionAttributeValues": values}
         return {member: content for member, content in members.items() if content}
 
     def condition(self, expression: object) -> str:
@@ -115,7 +118,7 @@ class Printer:
             if not 0 <= number < len(self._variables):
                 raise WireError("an expression lacks a value")
             self._placed[number] = f":{len(self._values):x}"
-            self._values[self._placed[number]] = read_value(self._variables[number])
+            self._values[self._placed[number]] = self._variables[number]
         return self._placed[number]
 
 

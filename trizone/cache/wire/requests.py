@@ -12,7 +12,9 @@ from trizone.cache.wire import cbor
 from trizone.cache.wire.cbor import WireError, expect, sized, text_of
 from trizone.cache.wire.expressions import Paths, Printer, read_paths
 from trizone.cache.wire.keys import Schema, read_key
-from trizone.cache.wire.values import read_value
+from trizone.cache.wire.pace import Pace
+from trizone.cache.wire.values import read_members, read_values
+from trizone.cluster.runtime.steps import Steps
 from trizone.dynamo.errors import validation
 from trizone.dynamo.keys import wrong_key
 from trizone.dynamo.values import Item
@@ -55,47 +57,60 @@ class Decoder:
 
     def __init__(self) -> None:
         self._reader = cbor.CborReader(size_max=1 << 62, count_max=_VALUES_MAX, depth_max=_DEPTH_MAX)
+        self._pace = Pace()
 
-    def values(self, data: object) -> tuple[int, list[Any]]:
+    def values(self, data: object) -> Steps[tuple[int, list[Any]]]:
         """The id of an item's list of names, and its values."""
-        list_id, *values = cbor.read_all(self._reader, expect(data, bytes)) or [None]
+        list_id, *values = (yield from cbor.read_all(self._reader, expect(data, bytes), self._pace)) or [None]
         return expect(list_id, int), values
 
-    def paths(self, data: object) -> Paths:
-        """A projection, which may be null."""
-        return () if data is None else read_paths(self._one(data))
+    def item(self, key: Item, names: Sequence[str], values: list[Any]) -> Steps[Item]:
+        """An item, from its key and the other attributes."""
+        if len(names) != len(values):
+            raise WireError("an item has not one value for each name")
+        if not key.keys().isdisjoint(names):
+            raise wrong_key()
+        return key | dict(zip(names, (yield from read_values(values, self._pace)), strict=True))
 
-    def options(self, options: object, schema: Schema = (), *, projects: bool = False) -> tuple[dict[str, Any], Paths]:
+    def paths(self, data: object) -> Steps[Paths]:
+        """A projection, which may be null."""
+        return () if data is None else read_paths((yield from self._one(data)))
+
+    def options(
+        self, options: object, schema: Schema = (), *, projects: bool = False
+    ) -> Steps[tuple[dict[str, Any], Paths]]:
         """Decode a call's options, and return the members of DynamoDB's request and the projection's paths.
 
         The request gets a ProjectionExpression only with `projects`. The key `schema` is needed to decode a start key.
         """
         given = {} if options is None else expect(options, dict)
         request: dict[str, Any] = {}
-        printer, paths = Printer(), self.paths(given.get(PROJECTION))
+        printer = Printer()
+        paths = yield from self.paths(given.get(PROJECTION))
         for option, value in sorted([(expect(option, int), value) for option, value in given.items()]):
             if value is None or option == PROJECTION or option in _SUBSTITUTED or (option, value) == _NO_START_KEY:
                 continue
             if option in _CONDITIONS:
-                request[_CONDITIONS[option]] = printer.condition(self._one(value))
+                request[_CONDITIONS[option]] = printer.condition((yield from self._one(value)))
             elif option == UPDATE:
-                request["UpdateExpression"] = printer.update(self._one(value))
+                request["UpdateExpression"] = printer.update((yield from self._one(value)))
             elif option == START_KEY and schema:
-                request["ExclusiveStartKey"] = self._start_key(value, schema, of_index=_INDEX in given)
+                request["ExclusiveStartKey"] = yield from self._start_key(value, schema, of_index=_INDEX in given)
             else:
                 request.update([_plain_option(option, value)])
         if paths and projects:
             request["ProjectionExpression"] = printer.attributes(paths)
-        return request | printer.placeholders(), paths
+        return request | (yield from printer.placeholders(self._pace)), paths
 
-    def _start_key(self, data: object, schema: Schema, *, of_index: bool) -> Item:
+    def _start_key(self, data: object, schema: Schema, *, of_index: bool) -> Steps[Item]:
         """Decode an ExclusiveStartKey. That of an index is a map of attributes, and that of a table an encoded key."""
         if of_index:
-            return dict(read_value(expect(self._one(data), dict))["M"])
+            attributes = expect((yield from self._one(data)), dict)
+            return (yield from read_members(attributes, self._pace))
         return read_key(schema, expect(data, bytes))
 
-    def _one(self, data: object) -> Any:
-        return sized(cbor.read_all(self._reader, expect(data, bytes)), 1)[0]
+    def _one(self, data: object) -> Steps[Any]:
+        return sized((yield from cbor.read_all(self._reader, expect(data, bytes), self._pace)), 1)[0]
 
 
 def _plain_option(option: int, value: object) -> tuple[str, Any]:
@@ -115,15 +130,6 @@ def attribute_names(names: object) -> tuple[str, ...]:
     """Return the names of a DefineAttributeListId in their order. Version 2 of the client for Java sends a set."""
     members = names.value if isinstance(names, cbor.Tagged) and names.tag == cbor.STRING_SET else names
     return tuple([expect(name, str) for name in expect(members, list)])
-
-
-def read_item(key: Item, names: Sequence[str], values: list[Any]) -> Item:
-    """An item, from its key and the other attributes."""
-    if len(names) != len(values):
-        raise WireError("an item has not one value for each name")
-    if not key.keys().isdisjoint(names):
-        raise wrong_key()
-    return key | {name: read_value(value) for name, value in zip(names, values, strict=True)}
 
 
 def batch_reads(tables: object) -> list[tuple[str, bool, object, list[bytes]]]:

@@ -16,10 +16,11 @@ from trizone.cache.wire import cbor
 from trizone.cache.wire.cbor import OpenMap
 from trizone.cache.wire.expressions import Paths, PathTree, path_tree, values_at
 from trizone.cache.wire.keys import Schema, wire_key
-from trizone.cache.wire.values import append_value, list_id, wire_value
-from trizone.cluster.runtime.steps import Steps
+from trizone.cache.wire.pace import CONTAINER_VALUES, Pace
+from trizone.cache.wire.values import append_values, list_id, wire_value
+from trizone.cluster.runtime.steps import Steps, at_once
 from trizone.dynamo.errors import ApiError
-from trizone.dynamo.values import Item
+from trizone.dynamo.values import AttributeValue, Item
 
 ITEM, CAPACITY, ATTRIBUTES, METRICS, ITEMS, COUNT, LAST_KEY, SCANNED_COUNT = 0, 1, 2, 3, 7, 8, 9, 10
 FINAL = (3,)
@@ -27,9 +28,6 @@ FINAL = (3,)
 
 UNAUTHENTICATED = (4, 23, 31, 32)
 """Codes after which a client signs again."""
-
-STEP_BYTES = 4 << 10
-"""This much CBOR of the densest values takes about 2 ms to encode."""
 
 _PAIR = cbor.head(cbor.ARRAY, 2)
 _SERVICE_ERRORS = {
@@ -83,34 +81,37 @@ def framed(reply: bytes) -> bytes:
 class Encoder:
     """Encodes items. The `lists` of names that they refer to must be stored before a client sees them."""
 
-    def __init__(self) -> None:
+    def __init__(self, pace: Pace | None = None) -> None:
+        self._pace = pace or Pace()
         self.lists: dict[tuple[str, ...], int] = {}
         # For a schema and an item's names: the encoded id of those outside the key, and their sorted list.
         self._layouts: dict[tuple[Schema, tuple[str, ...]], tuple[bytes, list[str]]] = {}
 
-    def values(self, schema: Schema, item: Item) -> bytes:
+    def values(self, schema: Schema, item: Item) -> Steps[bytes]:
         """Encode the attributes outside the key: the id of their sorted names, followed by their values."""
         if (layout := self._layouts.get(shape := (schema, tuple(item)))) is None:
             names = sorted(item.keys() - dict(schema).keys())
             layout = self._layouts[shape] = cbor.integer(self._id(names)), names
         encoded_id, names = layout
         out = bytearray(encoded_id)
-        for name in names:
-            append_value(out, item[name])
+        yield from append_values(out, [*map(item.__getitem__, names)], self._pace)
         return bytes(out)
 
-    def item(self, schema: Schema, item: Item, paths: Paths) -> Any:
+    def item(self, schema: Schema, item: Item, paths: Paths) -> Steps[Any]:
         """Encode an item of TransactGetItems, without its key. Return None if the projection finds nothing in it."""
-        return (projected(item, paths) or None) if paths else self.values(schema, item)
+        if paths:
+            return (yield from projected(item, path_tree(paths), self._pace)) or None
+        return (yield from self.values(schema, item))
 
-    def written(self, schema: Schema, response: Mapping[str, Any], returns: str) -> OpenMap:
+    def written(self, schema: Schema, response: Mapping[str, Any], returns: str) -> Steps[OpenMap]:
         """Return the result of PutItem, UpdateItem or DeleteItem. `returns` is the client's ReturnValues."""
         result = with_capacity({}, response)
         if (item := response.get("Attributes")) and returns.startswith("ALL"):
-            result[ATTRIBUTES] = self.values(schema, item)
+            result[ATTRIBUTES] = yield from self.values(schema, item)
         elif item and returns.startswith("UPDATED"):
             names = sorted(item)
-            result[ATTRIBUTES] = cbor.write(self._id(names), OpenMap(enumerate([wire_value(item[n]) for n in names])))
+            values = yield from projected(item, {name: at for at, name in enumerate(names)}, self._pace)
+            result[ATTRIBUTES] = cbor.write(self._id(names), OpenMap(values))
         if "ItemCollectionMetrics" in response:
             result[METRICS] = _metrics(response["ItemCollectionMetrics"])
         return result
@@ -125,24 +126,22 @@ class Encoder:
         return result
 
     def _items(self, schema: Schema, items: Sequence[Item], tree: PathTree) -> Steps[cbor.Encoded]:
-        """Encode an array of projections, or without a `tree` of keys and values. A step ends after `STEP_BYTES`."""
-        out, step_end = cbor.Encoded(cbor.head(cbor.ARRAY, len(items))), STEP_BYTES
+        """Encode an array of projections, or without a `tree` of keys and values."""
+        out = cbor.Encoded(cbor.head(cbor.ARRAY, len(items)))
         for item in items:
             if tree:
-                out += cbor.write(_projected(item, tree))
+                out += cbor.write((yield from projected(item, tree, self._pace)))
             else:
-                out += _PAIR + cbor.byte_string(wire_key(schema, item)) + cbor.byte_string(self.values(schema, item))
-            if len(out) >= step_end:
-                step_end = len(out) + STEP_BYTES
-                yield
+                values = yield from self.values(schema, item)
+                out += _PAIR + cbor.byte_string(wire_key(schema, item)) + cbor.byte_string(values)
         return out
 
-    def reasons(self, schemas: Sequence[Schema], error: ApiError) -> list[Any]:
+    def reasons(self, schemas: Sequence[Schema], error: ApiError) -> Steps[list[Any]]:
         """The code, message and item of each action of a cancelled transaction, in one flat array."""
         flat = []
         for schema, reason in zip(schemas, error.details, strict=False):
-            item = reason.get("Item")
-            flat += [reason.get("Code"), reason.get("Message"), self.values(schema, item) if item else None]
+            values = (yield from self.values(schema, item)) if (item := reason.get("Item")) else None
+            flat += [reason.get("Code"), reason.get("Message"), values]
         return flat
 
     def _id(self, names: list[str]) -> int:
@@ -153,16 +152,21 @@ class Encoder:
 
 
 def _index_key(key: Item) -> bytes:
-    return cbor.write(OpenMap({name: wire_value(value) for name, value in key.items()}))
+    return cbor.write(OpenMap({name: _key_value(value) for name, value in key.items()}))
 
 
-def projected(item: Item, paths: Paths) -> dict[int, Any]:
-    """The value of each path that has one, by the path's position."""
-    return _projected(item, path_tree(paths))
+def _key_value(value: AttributeValue) -> cbor.Encoded:
+    return at_once(wire_value(value, Pace()))
 
 
-def _projected(item: Item, tree: PathTree) -> dict[int, Any]:
-    return {position: wire_value(value) for position, value in sorted(values_at({"M": item}, tree))}
+def projected(item: Item, tree: PathTree, pace: Pace) -> Steps[dict[int, Any]]:
+    """Return the value of each path that has one, by the path's position."""
+    if pace.is_due(CONTAINER_VALUES + len(item)):
+        yield
+    values = {}
+    for position, value in sorted(values_at({"M": item}, tree)):
+        values[position] = yield from wire_value(value, pace)
+    return values
 
 
 def with_capacity(result: Mapping[int, Any], response: Mapping[str, Any]) -> OpenMap:
@@ -208,4 +212,4 @@ def _detailed_capacity(consumed: Mapping[str, Any]) -> dict[int, Any]:
 
 def _metrics(metrics: Mapping[str, Any]) -> bytes:
     (key,) = metrics["ItemCollectionKey"].values()
-    return cbor.write(wire_value(key), *map(float, metrics["SizeEstimateRangeGB"]))
+    return cbor.write(_key_value(key), *map(float, metrics["SizeEstimateRangeGB"]))

@@ -5,14 +5,17 @@ attribute names with the id of their list.
 """
 
 from binascii import a2b_base64, b2a_base64
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from hashlib import blake2b
+from itertools import batched
 from typing import Any
 
 from trizone.cache.wire import cbor
 from trizone.cache.wire.cbor import Tagged, expect
+from trizone.cache.wire.pace import CONTAINER_VALUES, STEP_VALUES, Pace
+from trizone.cluster.runtime.steps import Steps
 from trizone.dynamo.number import DIGITS_MAX, normalise
-from trizone.dynamo.values import NESTING_MAX, AttributeValue, too_deep
+from trizone.dynamo.values import NESTING_MAX, AttributeValue, Item, too_deep
 
 EMPTY_LIST_ID = 1
 LIST_ID_END = 1 << 52
@@ -69,53 +72,92 @@ _SET_KINDS = {cbor.STRING_SET: "SS", cbor.NUMBER_SET: "NS", cbor.BINARY_SET: "BS
 _SET_TAGS = {kind: tag for tag, kind in _SET_KINDS.items()}
 
 
-def read_value(value: Any, depth: int = 1) -> AttributeValue:
-    """The attribute value that a CBOR value stands for."""
-    if depth > NESTING_MAX:
-        raise too_deep()
+def read_values(values: Iterable[Any], pace: Pace, depth: int = 1) -> Steps[list[AttributeValue]]:
+    """Return the attribute values that these CBOR values stand for."""
+    found: list[AttributeValue] = []
+    for value in values:
+        if depth > NESTING_MAX:
+            raise too_deep()
+        kind = type(value)
+        if kind is list:
+            found.append({"L": (yield from read_values(value, pace, depth + 1))})
+        elif kind is dict:
+            found.append({"M": (yield from read_members(value, pace, depth + 1))})
+        elif kind is Tagged and (name := _SET_KINDS.get(value.tag)):
+            found.append({name: (yield from _mapped(READ_SCALAR[name[0]], expect(value.value, list), pace))})
+        else:
+            found.append(_read_scalar(value))
+        if pace.is_due():
+            yield
+    return found
+
+
+def read_members(members: Mapping[Any, Any], pace: Pace, depth: int = 1) -> Steps[Item]:
+    """Return the attributes that a CBOR map stands for."""
+    names = [expect(name, str) for name in members]
+    values = yield from read_values(members.values(), pace, depth)
+    return dict(zip(names, values, strict=True))
+
+
+def _read_scalar(value: Any) -> AttributeValue:
     kind = type(value)
     if kind is str or kind is bool:
         return {"S" if kind is str else "BOOL": value}
     if value is None or kind is bytes:
         return {"NULL": True} if value is None else {"B": read_binary(value)}
-    if kind is list:
-        return {"L": [read_value(member, depth + 1) for member in value]}
-    if kind is dict:
-        return {"M": {expect(name, str): read_value(member, depth + 1) for name, member in value.items()}}
-    if kind is Tagged and (name := _SET_KINDS.get(value.tag)):
-        return {name: [READ_SCALAR[name[0]](member) for member in expect(value.value, list)]}
     return {"N": read_number(value)}
 
 
-def wire_value(value: AttributeValue) -> cbor.Encoded:
+def wire_value(value: AttributeValue, pace: Pace) -> Steps[cbor.Encoded]:
     """Encode a canonical attribute value."""
     out = cbor.Encoded()
-    append_value(out, value)
+    yield from append_values(out, [value], pace)
     return out
 
 
-def append_value(out: bytearray, value: AttributeValue) -> None:
-    """Encode a canonical attribute value at the end of `out`. This is most of the work of a miss."""
-    if "S" in value:
-        out += cbor.text(value["S"])
-    elif "N" in value:
-        out += wire_number(value["N"])
-    elif "M" in value:
-        out += cbor.head(cbor.MAP, len(value["M"]))
-        for name, member in value["M"].items():
-            out += cbor.text(name)
-            append_value(out, member)
-    elif "L" in value:
-        out += cbor.head(cbor.ARRAY, len(value["L"]))
-        for member in value["L"]:
-            append_value(out, member)
-    elif "BOOL" in value:
-        out.append(cbor.TRUE if value["BOOL"] else cbor.FALSE)
-    elif "NULL" in value:
-        out.append(cbor.NULL)
-    elif "B" in value:
-        out += WIRE_SCALAR["B"](value["B"])
-    else:
-        ((kind, members),) = value.items()
-        out += cbor.head(cbor.TAG, _SET_TAGS[kind]) + cbor.head(cbor.ARRAY, len(members))
-        out += b"".join(map(WIRE_SCALAR[kind[0]], members))
+def append_values(
+    out: bytearray, values: Collection[AttributeValue], pace: Pace, names: Iterator[str] | None = None
+) -> Steps[None]:
+    """Encode canonical attribute values at the end of `out`, each after its name if there are `names`.
+
+    This is most of the work of a miss.
+    """
+    if pace.is_due(CONTAINER_VALUES + len(values)):
+        yield
+        if len(values) > STEP_VALUES:
+            for part in batched(values, STEP_VALUES, strict=False):
+                yield from append_values(out, part, pace, names)
+            return
+    for value in values:
+        if names is not None:
+            out += cbor.text(next(names))
+        if "S" in value:
+            out += cbor.text(value["S"])
+        elif "N" in value:
+            out += wire_number(value["N"])
+        elif "M" in value:
+            out += cbor.head(cbor.MAP, len(value["M"]))
+            yield from append_values(out, value["M"].values(), pace, iter(value["M"]))
+        elif "L" in value:
+            out += cbor.head(cbor.ARRAY, len(value["L"]))
+            yield from append_values(out, value["L"], pace)
+        elif "BOOL" in value:
+            out.append(cbor.TRUE if value["BOOL"] else cbor.FALSE)
+        elif "NULL" in value:
+            out.append(cbor.NULL)
+        elif "B" in value:
+            out += WIRE_SCALAR["B"](value["B"])
+        else:
+            ((kind, members),) = value.items()
+            out += cbor.head(cbor.TAG, _SET_TAGS[kind]) + cbor.head(cbor.ARRAY, len(members))
+            out += b"".join((yield from _mapped(WIRE_SCALAR[kind[0]], members, pace)))
+
+
+def _mapped[Result](convert: Callable[[Any], Result], members: list[Any], pace: Pace) -> Steps[list[Result]]:
+    """Convert each member of a set."""
+    results: list[Result] = []
+    for part in batched(members, STEP_VALUES, strict=False):
+        results += map(convert, part)
+        if pace.is_due(len(part)):
+            yield
+    return results

@@ -38,6 +38,15 @@ class StepRunner:
             loop.call_soon(self._turn, TURN_MIN_S)
         return future
 
+    async def run_eagerly[Result](self, steps: Steps[Result]) -> Result:
+        """Take the first step at once, so that a short computation does not wait, and `run` the others."""
+        try:
+            next(steps)
+        except StopIteration as end:
+            result: Result = end.value
+            return result
+        return await self.run(steps)
+
     def _turn(self, seconds: float) -> None:
         """Run steps for about `seconds`, and then begin a pause."""
         began = now = self._clock.boottime()

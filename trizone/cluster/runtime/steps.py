@@ -23,6 +23,16 @@ def at_once[Result](steps: Steps[Result]) -> Result:
         return result
 
 
+def in_one_step[Result](steps: Steps[Result]) -> Result | None:
+    """Return the result if the first step is the last, and otherwise None."""
+    try:
+        next(steps)
+    except StopIteration as end:
+        result: Result = end.value
+        return result
+    return None
+
+
 def map_steps[Input, Result](function: Callable[[Input], Result], inputs: Iterable[Input]) -> Steps[list[Result]]:
     """Apply the function to one input in each step, and return the results."""
     results = []

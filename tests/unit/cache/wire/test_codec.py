@@ -11,11 +11,12 @@ from tests.support.fakes.dax import decoded
 from tests.support.samples.value_strategies import binaries, names, numbers, texts, values
 from tests.support.tiers import examples
 from trizone.cache.wire.cbor import MORE, CborReader, Tagged, WireError, write
-from trizone.cache.wire.expressions import Printer, read_paths
+from trizone.cache.wire.expressions import Printer, path_tree, read_paths
 from trizone.cache.wire.keys import read_key, wire_key
+from trizone.cache.wire.pace import Pace
 from trizone.cache.wire.requests import Decoder
 from trizone.cache.wire.results import ITEMS, Encoder, projected
-from trizone.cache.wire.values import list_id, read_number, read_value, wire_number, wire_value
+from trizone.cache.wire.values import list_id, read_number, read_values, wire_number, wire_value
 from trizone.cluster.runtime.steps import at_once
 from trizone.dynamo.errors import ApiError
 
@@ -37,13 +38,13 @@ def test_examples_of_rfc_8949():
 @few
 @given(values)
 def test_a_value_survives_the_wire_byte_by_byte(value):
-    data = write(wire_value(value))
+    data = write(at_once(wire_value(value, Pace())))
     reader, taken = CborReader(size_max=len(data), count_max=len(data), depth_max=64), MORE
     for byte in data:
         assert taken is MORE
         reader.feed(bytes([byte]))
         taken = reader.take()
-    assert read_value(taken) == value
+    assert at_once(read_values([taken], Pace())) == [value]
     with pytest.raises(WireError, match="cut off"):
         decoded(b"\x81" + data[:-1])
 
@@ -102,7 +103,7 @@ def test_ids_of_lists_differ_and_are_exact_in_javascript():
 
 def test_the_last_of_two_conditions_counts():
     (options,) = decoded(b"\xbf" + write(4, "attribute_exists(a)", 4, write([1, EXISTS, []])) + b"\xff")
-    assert Decoder().options(options)[0]["ConditionExpression"] == "attribute_exists(#0)"
+    assert at_once(Decoder().options(options))[0]["ConditionExpression"] == "attribute_exists(#0)"
 
 
 @few
@@ -111,7 +112,8 @@ def test_names_and_values_never_reach_the_text(name):
     printer = Printer()
     assert printer.update([1, [[19, [18, name, Tagged(3324, 2), name], [17, 0]]], [name]]) == "SET #0[2].#0=:0"
     assert printer.condition([1, [0, [18, name], [17, 0]], [True]]) == "#0=:1"
-    assert list(printer.placeholders().values()) == [{"#0": name}, {":0": {"S": name}, ":1": {"BOOL": True}}]
+    placeholders = at_once(printer.placeholders(Pace()))
+    assert list(placeholders.values()) == [{"#0": name}, {":0": {"S": name}, ":1": {"BOOL": True}}]
 
 
 def test_parentheses_keep_the_tree():
@@ -130,7 +132,8 @@ def test_trees_are_limited_as_their_texts_are():
 
 def test_a_projection_numbers_the_paths_that_have_values():
     item = {"l": {"L": [{"S": "x"}, {"M": {"0": {"NULL": True}}}]}, "m": {"M": {"0": {"S": "y"}}}, "s": {"S": "z"}}
-    found = projected(item, (("s",), ("l", 2), ("l", 1, "0"), ("m", 0), ("l", 0, 0)))
+    tree = path_tree((("s",), ("l", 2), ("l", 1, "0"), ("m", 0), ("l", 0, 0)))
+    found = at_once(projected(item, tree, Pace()))
     assert decoded(write(found)) == [{0: "z", 2: None}]
 
 

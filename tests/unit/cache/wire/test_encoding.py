@@ -13,7 +13,8 @@ from tests.support.fakes.dax import decoded
 from tests.support.samples.random_items import NAMES, random_members
 from trizone.cache.wire import cbor
 from trizone.cache.wire.cbor import Tagged
-from trizone.cache.wire.results import ITEMS, STEP_BYTES, Encoder
+from trizone.cache.wire.pace import Pace
+from trizone.cache.wire.results import ITEMS, Encoder
 from trizone.cache.wire.values import wire_value
 from trizone.cluster.runtime.steps import at_once
 from trizone.dynamo.number import normalise
@@ -124,18 +125,19 @@ def test_numbers_have_the_bytes_of_the_plain_definition():
     dice = random.Random(1)
     edges = [f"{sign}{edge}" for edge in EDGES for sign in ("", "-")]
     for text in ["0", *edges, *(random_number(dice) for _ in range(2_000))]:
-        assert wire_value({"N": text}) == plain_bytes(plain_number(text)), text
+        assert at_once(wire_value({"N": text}, Pace())) == plain_bytes(plain_number(text)), text
 
 
 def test_items_with_the_same_names_keep_their_own_keys_out_of_their_values():
     item, encoder = {"p": {"S": "x"}, "c": {"S": "y"}}, Encoder()
-    values = [decoded(encoder.values(schema, item))[1:] for schema in (SCHEMA, SCHEMA[:1], ())]
+    values = [decoded(at_once(encoder.values(schema, item)))[1:] for schema in (SCHEMA, SCHEMA[:1], ())]
     assert values == [[], ["y"], ["y", "x"]]
 
 
-def test_a_large_page_is_encoded_in_steps():
-    item = {"p": {"S": "x"}, "c": {"S": "y"}, "text": {"S": "z" * (STEP_BYTES // 2)}}
-    assert len(list(Encoder().page(SCHEMA, response_of([item] * 20), (), of_index=False))) == 10
+@pytest.mark.parametrize("paths", [(), (("absent",),)])
+def test_a_page_of_many_small_items_is_encoded_in_steps(paths):
+    items = [{"p": {"S": "x"}, "c": {"S": "y"}}] * 2_000
+    assert len(list(Encoder().page(SCHEMA, response_of(items), paths, of_index=False))) >= 10
 
 
 def test_an_ordinary_item_stays_within_its_budget_of_bytecodes():

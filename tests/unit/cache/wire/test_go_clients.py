@@ -59,4 +59,4 @@ def test_an_error_has_the_code_from_which_the_client_takes_its_type(name, code):
 def test_the_select_that_version_2_adds_is_dropped(header, number, select):
     calls = Calls()
     calls.feed(write(MAGIC, 0, "0", header, 0) + call("Scan", b"table", {15: number}))
-    assert Decoder().options(calls.take().arguments[-1])[0].get("Select") == select
+    assert at_once(Decoder().options(calls.take().arguments[-1]))[0].get("Select") == select

@@ -7,6 +7,7 @@ from trizone.cache.wire.calls import MAGIC
 from trizone.cache.wire.cbor import Tagged, write
 from trizone.cache.wire.results import ATTRIBUTES, Encoder, success, transaction_capacities
 from trizone.cache.wire.values import list_id
+from trizone.cluster.runtime.steps import at_once
 
 FRAMED_GREETING = write(MAGIC, 1, None, {"UserAgent": "DaxJavaV2Client-2.0.10"}, 0)
 OPEN_MAP, BREAK = 0xBF, 0xFF
@@ -70,7 +71,7 @@ async def test_the_result_of_a_write_or_page_has_an_indefinite_length_also_from_
 
 @pytest.mark.parametrize("returns", ["UPDATED_OLD", "UPDATED_NEW"])
 def test_updated_attributes_have_an_indefinite_length(returns):
-    result = Encoder().written((("p", "S"),), {"Attributes": {"n": {"N": "7"}}}, returns)
+    result = at_once(Encoder().written((("p", "S"),), {"Attributes": {"n": {"N": "7"}}}, returns))
     assert result[ATTRIBUTES] == write(list_id(["n"])) + bytes([OPEN_MAP, 0, 7, BREAK])
 
 
