@@ -27,7 +27,7 @@ from trizone.cache.wire.results import FINAL, DaxError, Encoder, success
 from trizone.cluster.runtime.steps import Steps
 from trizone.cluster.runtime.tasks import start, stop
 from trizone.dynamo.errors import ApiError, unavailable
-from trizone.dynamo.values import Item, canonical_item
+from trizone.dynamo.values import Item
 
 REFRESHES_MAX = 256
 """Transactions whose items wait for their refresh. The items of further ones are evicted instead."""
@@ -83,7 +83,7 @@ class Writes:
         async with self._writing([target for target, _ in writes], session, is_atomic=False) as entries:
             response = await self._parts.backend.call(call.operation, request)
             left = {
-                tables[name].key_of(await self._run(_put(write)) or canonical_item(write["Key"]))
+                tables[name].key_of(await self._run(_canonical(write.get("Item") or write["Key"])))
                 for name, wrapped in response.get("UnprocessedItems", {}).items()
                 for (write,) in map(dict.values, wrapped)
             }
@@ -206,7 +206,9 @@ class Writes:
 
 def _put(write: dict[str, Any]) -> Steps[Item | None]:
     """Return what a put or a delete leaves in the table."""
-    if "Item" not in write:
-        return None
-    item, _ = yield from sized_item_in_steps(write["Item"])
-    return item
+    return (yield from _canonical(write["Item"])) if "Item" in write else None
+
+
+def _canonical(item: Item) -> Steps[Item]:
+    canonical, _ = yield from sized_item_in_steps(item)
+    return canonical
